@@ -273,6 +273,19 @@ async fn backup_that_refers_to_a_lost_pack_does_not_count() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn plain_check_finds_a_lost_pack() {
+    let laptop = Laptop::with_backup().await;
+    let pack = File::Pack.in_directory(&laptop.home_directory().await);
+    let intact = Harm::Missing.strike(&pack);
+
+    let check = laptop.run_at_once("restic check");
+    assert!(!check.is_success && check.text.contains("unexpected file size: got 0"), "{}", check.text);
+
+    fs::write(&pack, intact).expect("the file is back");
+    laptop.succeed_at_once("restic check");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn only_a_repair_of_the_index_and_then_a_backup_end_a_loss() {
     let laptop = Laptop::with_backup().await;
     laptop.give_up_largest_pack().await;

@@ -129,6 +129,20 @@ fn mirror_learns_of_a_lost_object_whose_hash_is_unknown() {
     check("lost", History::of([PUT, damage, Step::Promote, Step::MergeFormerHome, Step::Sync]));
 }
 
+#[test]
+fn renamed_object_with_a_damaged_header_keeps_its_hash() {
+    let until_the_rollback = [PUT, DELETE, Step::Sync, Step::RollBack { to: 1 }];
+    let in_the_mirror = [Harm::FlipHeader, Harm::FlipContents].map(|harm| Step::Damage(Side::Mirror, Object::Index, harm));
+    let loss = Step::Damage(Side::Home, Object::Index, Harm::Remove);
+    let afterwards = [loss, Step::Sync, Step::PowerLoss, Step::Verify(Side::Home), Step::Sync];
+    check("rollback", History::of(until_the_rollback.into_iter().chain(in_the_mirror).chain(afterwards)));
+}
+
+#[test]
+fn mirror_resumes_no_file_whose_name_a_failed_sync_has_lost() {
+    check_each_fault("pass", &History::of([PUT, Step::Sync, Step::Promote, Step::PowerLoss]), 1..2);
+}
+
 /// It fails when a failure is fixed but still listed.
 #[test]
 fn each_known_failure_is_found() {

@@ -26,11 +26,12 @@ use tokio::time::Instant;
 use crate::{
     ArchiveStore, ClientError,
     channel::malformed,
-    inventory::{Inventory, InventoryFile},
+    inventory::{InventoryFile, text_of},
     layout::{self, INVENTORY, OBJECT, PART, file_name, if_found, incoming_name, object_names},
     object::{Checksum, ObjectReader},
     pacer::Pacer,
-    store::{Limits, Reservation, StoreError},
+    state::State,
+    store::{CopyLock, Limits, Reservation, StoreError},
 };
 use batch::discard;
 pub(crate) use batch::{Batch, Parts, Rejected};
@@ -119,7 +120,7 @@ pub async fn copy_with(
     progress: impl Fn(u64) + Send + Sync,
 ) -> Result<Copied, CopyError> {
     let copy = route.to.copy;
-    let (folder, is_complete) = target.locked(copy, move |store| begin(store, copy)).await?;
+    let (folder, is_complete) = target.locked(copy, begin).await?;
     if is_complete {
         let manifest = target.manifest(copy, on_damage).await?;
         let manifest = manifest.map_err(|name| Code::ObjectDamaged.because(format!("object {name} is damaged")))?;
@@ -144,14 +145,15 @@ pub async fn copy_with(
     if !manifest.intact.iter().all(|object| copier.present.contains_key(&object.name)) {
         return Err(inconsistent("the sealed source did not send all its objects".to_owned()));
     }
-    let (copied, mut inventory) = (manifest.copied(copier.present.len()), manifest.inventory());
+    let copied = manifest.copied(copier.present.len());
+    let mut state = manifest.state();
     // A source that cannot leave damage behind is too old to have a mirror.
     if on_damage == OnDamage::Carry {
         let removals = copier.source.list_removals().await?.objects;
-        inventory.removals = removals.map(|removals| removals.into_iter().map(|removal| (removal, 0)).collect());
+        state.removals = removals.map(|removals| removals.into_iter().map(|removal| (removal, 0)).collect());
     }
-    let lacks_objects = copier.present.len() < inventory.objects.len();
-    target.locked(copy, move |store| finish(store, copy, &inventory)).await?;
+    let lacks_objects = copier.present.len() < state.len();
+    target.locked(copy, move |lock| finish(lock, state)).await?;
     if lacks_objects {
         // The audit makes them known as damage.
         target.damage(copy).await?;
@@ -160,31 +162,33 @@ pub async fn copy_with(
 }
 
 /// Opens the copy, and returns whether it is complete.
-fn begin(store: &ArchiveStore, copy: CopyId) -> Result<(Box<dyn Folder>, bool), StoreError> {
-    let root = store.root()?;
-    if if_found(root.open(&copy.to_string()))?.is_some() {
+fn begin(lock: &mut CopyLock) -> Result<(Box<dyn Folder>, bool), StoreError> {
+    let root = lock.store.root()?;
+    if let Some(folder) = if_found(root.open(&lock.id.to_string()))? {
         // A killed process may have left the rename unsynced.
         root.sync()?;
-        return Ok((store.open_copy(copy)?, true));
+        return Ok((folder, true));
     }
-    layout::create_durably(&*root, &incoming_name(copy))?;
+    layout::create_durably(&*root, &incoming_name(lock.id))?;
     bursar_net::point!("archive.copy.started");
-    Ok((root.open(&incoming_name(copy))?, false))
+    Ok((root.open(&incoming_name(lock.id))?, false))
 }
 
-fn finish(store: &ArchiveStore, copy: CopyId, inventory: &Inventory) -> Result<(), StoreError> {
-    let (root, incoming, complete) = (store.root()?, incoming_name(copy), copy.to_string());
+fn finish(lock: &CopyLock, state: State) -> Result<(), StoreError> {
+    let root = lock.store.root()?;
+    let incoming = incoming_name(lock.id);
+    let complete = lock.id.to_string();
     let folder = root.open(&incoming)?;
     // The cleanup relies on it: without an entry, an object that vanishes would count as deleted.
     let file = InventoryFile { folder: &*folder, name: INVENTORY };
-    let text = inventory.text();
+    let text = text_of(&state);
     // Both steps can sync the directory, which has the new names of all objects.
-    let synced = file.write(&text).and_then(|written| file.sync(written)).inspect_err(|_| discard(store, &*root, copy))?;
+    let synced = file.write(&text).and_then(|written| file.sync(written)).inspect_err(|_| discard(lock, &*root))?;
     bursar_net::point!("archive.copy.complete");
     root.rename_new(&incoming, &complete)?;
     bursar_net::point!("archive.copy.renamed");
     layout::sync_rename(&*root, &incoming, &complete)?;
-    store.complete(copy, inventory, text, synced);
+    lock.complete(state, text, synced);
     Ok(())
 }
 
@@ -341,13 +345,13 @@ impl Copier<'_> {
             // Other programs can fill the disk during a long pass.
             let space = folder.space()?;
             store.account(|accounts| accounts.check_room(0, limits, space))?;
-            Ok(Batch::new(copy, folder, reservation, wanted))
+            Ok(Batch::new(folder, reservation, wanted))
         };
         let mut batch = self.in_incoming(begin).await?;
         let mut download = self.source.read(request).await?;
         let mut chunk = download.next().await?;
         while let Some(pieces) = chunk {
-            let write = target.locked(copy, move |_| Ok(batch.write(pieces)?.map(|()| batch)));
+            let write = target.locked(copy, move |lock| Ok(batch.write(lock, pieces)?.map(|()| batch)));
             let (written, received) = tokio::join!(biased; write, download.next());
             batch = match written? {
                 Ok(batch) => batch,
@@ -360,7 +364,7 @@ impl Copier<'_> {
             (self.progress)(target.account(|accounts| accounts.incoming(copy)).unwrap_or(0));
             chunk = received?;
         }
-        let (objects, reservation) = target.locked(copy, move |store| Ok(batch.commit(store, &*store.root()?)?)).await?;
+        let (objects, reservation) = target.locked(copy, move |lock| Ok(batch.commit(lock, &*lock.store.root()?)?)).await?;
         self.present.extend(objects.into_iter().map(|object| (object.name.clone(), object)));
         Ok(reservation)
     }
@@ -387,6 +391,6 @@ impl Copier<'_> {
         work: impl FnOnce(&ArchiveStore, Box<dyn Folder>) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, ArchiveRefusal> {
         let name = incoming_name(self.copy);
-        self.target.locked(self.copy, move |store| work(store, store.root()?.open(&name)?)).await
+        self.target.locked(self.copy, move |lock| work(&lock.store, lock.store.root()?.open(&name)?)).await
     }
 }

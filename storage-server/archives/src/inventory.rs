@@ -1,6 +1,7 @@
-//! The inventory of a copy: the objects that it must hold. Without it, a file that has vanished would look like a deleted object.
+//! The inventory of a copy: the file that has its [state](crate::state). Without it, a file that has vanished would look like a
+//! deleted object.
 //!
-//! Its file has one line for each fact, after a checksum of that line. Changes are appended, and each raises the version by one.
+//! It has one line for each fact, after a checksum of that line. Changes are appended.
 //!
 //! ```text
 //! bursar inventory 1
@@ -11,135 +12,38 @@
 //! seal 1-52
 //! ```
 //!
-//! The inventory of a mirrored copy also has its *removals*: the objects that were deleted or replaced, until the mirror knows of
-//! that. Without them, a deleted object would look like one that the copy has lost together with its entry.
-//!
 //! Reading stops at the first invalid line, so a torn or damaged file yields an earlier state. All functions block.
 
 use std::{collections::BTreeMap, io};
 
-use bursar_domain::{
-    Hash,
-    archive::{Generation, Size},
-};
+use bursar_domain::Hash;
 use bursar_net::Folder;
-use bursar_protocol::{OBJECTS_MAX, ObjectInfo, ObjectName};
 
 use crate::{
     CHUNK_BYTES,
     layout::{INVENTORY, REPLACEMENT, if_found},
-    repository::Stored,
+    state::{Change, Entry, State},
 };
 
 const FORMAT: &str = "bursar inventory 1";
 /// More than the longest valid line.
 const LINE_BYTES_MAX: usize = 512;
 
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Inventory {
-    pub(crate) objects: BTreeMap<ObjectName, Entry>,
-    pub(crate) seal: Option<Generation>,
-    /// Of two inventories of a copy, the one with the higher version is newer.
-    pub(crate) version: u64,
-    /// Each [`removal`] with the version that made it. `None` if the copy is not mirrored.
-    pub(crate) removals: Option<BTreeMap<Hash, u64>>,
+/// How many lines or changes justify reading and rewriting the inventory of this many objects.
+pub(crate) const fn compaction_threshold(objects: u64) -> u64 {
+    2 * objects + 1_000
 }
 
-/// Identifies an object with these contents that was deleted or replaced.
-pub(crate) fn removal(name: &ObjectName, hash: Hash) -> Hash {
-    Hash(blake3::keyed_hash(&hash.0, name.as_str().as_bytes()).into())
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Entry {
-    pub(crate) size: u64,
-    /// `None` if the object was already damaged when it was added.
-    pub(crate) hash: Option<Hash>,
-}
-
-#[derive(Clone)]
-pub(crate) enum Change {
-    Put(ObjectName, Entry),
-    Delete(ObjectName),
-    Seal(Generation),
-    RecordRemovals(bool),
-    Removal(Hash, u64),
-    /// The mirror knows the removals up to this version.
-    Mirrored(u64),
-}
-
-impl From<&ObjectInfo> for Entry {
-    fn from(object: &ObjectInfo) -> Self {
-        Self { size: object.size, hash: Some(object.hash) }
+/// The contents of a new file.
+pub(crate) fn text_of(state: &State) -> String {
+    let mut text = line(FORMAT);
+    text.extend(state.objects().map(|(name, entry)| Change::Put(name, entry).line()));
+    text.extend(state.seal.map(|seal| Change::Seal(seal).line()));
+    if let Some(removals) = &state.removals {
+        text.push_str(&Change::RecordRemovals(true).line());
+        text.extend(removals.iter().map(|(removal, version)| Change::Removal(*removal, *version).line()));
     }
-}
-
-impl Entry {
-    /// Whether the two are known to be different objects.
-    pub(crate) fn contradicts(self, other: Self) -> bool {
-        self.hash.is_some() && other.hash.is_some() && self != other
-    }
-}
-
-impl Inventory {
-    pub(crate) fn of(objects: &[ObjectInfo]) -> Self {
-        let objects = objects.iter().map(|object| (object.name.clone(), Entry::from(object)));
-        Self { objects: objects.collect(), seal: None, version: 1, removals: None }
-    }
-
-    pub(crate) fn apply(&mut self, change: Change) {
-        match change {
-            Change::Put(name, entry) => {
-                self.remove(&name);
-                if let Some((removals, hash)) = self.removals.as_mut().zip(entry.hash) {
-                    removals.remove(&removal(&name, hash));
-                }
-                self.objects.insert(name, entry);
-            }
-            Change::Delete(name) => self.remove(&name),
-            Change::RecordRemovals(is_on) => self.removals = is_on.then(|| self.removals.take().unwrap_or_default()),
-            Change::Removal(removal, version) => {
-                self.removals.iter_mut().for_each(|removals| _ = removals.insert(removal, version))
-            }
-            Change::Mirrored(until) => {
-                self.removals.iter_mut().for_each(|removals| removals.retain(|_, version| *version > until))
-            }
-            Change::Seal(generation) => self.seal = self.seal.max(Some(generation)),
-        }
-        self.version += 1;
-    }
-
-    /// Beyond the limit, a removal is not recorded, and its object comes back from the mirror.
-    fn remove(&mut self, name: &ObjectName) {
-        if let Some(hash) = self.objects.remove(name).and_then(|entry| entry.hash)
-            && let Some(removals) = &mut self.removals
-            && (removals.len() as u64) < OBJECTS_MAX
-            && Stored::may_be_lasting(name)
-        {
-            removals.insert(removal(name, hash), self.version + 1);
-        }
-    }
-
-    pub(crate) fn size(&self) -> Size {
-        let bytes = self.objects.values().fold(0, |sum: u64, entry| sum.saturating_add(entry.size));
-        Size { bytes, objects: self.objects.len() as u64 }
-    }
-
-    /// How many lines or changes justify reading and rewriting the inventory of this many objects.
-    pub(crate) const fn compaction_threshold(objects: u64) -> u64 {
-        2 * objects + 1_000
-    }
-
-    pub(crate) fn text(&self) -> String {
-        let objects = self.objects.iter().map(|(name, entry)| Change::Put(name.clone(), *entry));
-        let removals = self.removals.iter().flat_map(|removals| {
-            [Change::RecordRemovals(true)]
-                .into_iter()
-                .chain(removals.iter().map(|(removal, version)| Change::Removal(*removal, *version)))
-        });
-        let changes = objects.chain(self.seal.map(Change::Seal)).chain(removals).map(|change| change.line());
-        [line(FORMAT)].into_iter().chain(changes).chain([line(&format!("version {}", self.version))]).collect()
-    }
+    text + &line(&format!("version {}", state.version))
 }
 
 impl Change {
@@ -189,7 +93,7 @@ pub(crate) fn fact_of(line: &[u8]) -> Option<&str> {
 /// What a file holds up to its first invalid line.
 #[derive(Default)]
 pub(crate) struct Contents {
-    pub(crate) inventory: Inventory,
+    pub(crate) state: State,
     /// `None` if the file must be rewritten, because it is invalid or mostly outdated.
     pub(crate) tail: Option<Tail>,
 }
@@ -203,7 +107,7 @@ pub(crate) struct Tail {
 
 #[derive(Default)]
 struct Parser {
-    inventory: Inventory,
+    state: State,
     lines: u64,
     has_version: bool,
 }
@@ -213,9 +117,9 @@ impl Parser {
     fn push(&mut self, line: &[u8]) -> Option<()> {
         let fact = fact_of(line).filter(|fact| (self.lines == 0) == (*fact == FORMAT))?;
         if let Some(version) = fact.strip_prefix("version ") {
-            (self.inventory.version, self.has_version) = (version.parse().ok()?, true);
+            (self.state.version, self.has_version) = (version.parse().ok()?, true);
         } else if self.lines > 0 {
-            self.inventory.apply(Change::parse(fact)?);
+            self.state.apply(&Change::parse(fact)?);
         }
         self.lines += 1;
         Some(())
@@ -224,12 +128,13 @@ impl Parser {
     /// `end` is the size of the file, if all of it was valid.
     fn finish(mut self, end: Option<u64>) -> Contents {
         if !self.has_version {
-            self.inventory.version = 0;
+            self.state.version = 0;
         }
-        let facts = self.inventory.objects.len() + self.inventory.removals.as_ref().map_or(0, BTreeMap::len);
-        let is_compact = self.lines <= Inventory::compaction_threshold(facts as u64);
+        self.state.shrink_to_fit();
+        let facts = self.state.len() + self.state.removals.as_ref().map_or(0, BTreeMap::len);
+        let is_compact = self.lines <= compaction_threshold(facts as u64);
         let tail = end.filter(|_| self.has_version && is_compact).map(|offset| Tail { offset, is_name_durable: false });
-        Contents { inventory: self.inventory, tail }
+        Contents { state: self.state, tail }
     }
 }
 
@@ -256,7 +161,7 @@ impl InventoryFile<'_> {
         Ok(Some(parser.finish(unparsed.is_empty().then_some(size))))
     }
 
-    /// Creates the file with an [`Inventory::text`], or replaces it atomically. It is durable after [`sync`](Self::sync).
+    /// Creates the file with the [`text_of`] a state, or replaces it atomically. It is durable after [`sync`](Self::sync).
     pub(crate) fn write(self, text: &str) -> io::Result<Tail> {
         if matches!(if_found(self.folder.open_file(self.name)), Ok(None)) {
             self.folder.append_file(self.name)?.append(text.as_bytes())?;
@@ -271,27 +176,36 @@ impl InventoryFile<'_> {
         // Each change of a copy syncs its directory. If one of those syncs failed, it could lose this name unnoticed.
         let is_in_copy = self.name == INVENTORY;
         if is_in_copy {
-            self.folder.sync()?;
+            self.folder.sync().inspect_err(|_| self.end_with_invalid_line())?;
         }
         Ok(Tail { offset: text.len() as u64, is_name_durable: is_in_copy })
     }
 
     /// Fails if the file does not end at `tail`, as on a disk that has returned in an older state.
-    pub(crate) fn append(self, tail: Tail, change: &Change) -> io::Result<Tail> {
-        let (mut file, line) = (self.folder.append_file(self.name)?, change.line());
+    pub(crate) fn append(self, tail: Tail, changes: &[Change]) -> io::Result<Tail> {
+        let mut file = self.folder.append_file(self.name)?;
         if file.size()? != tail.offset {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "the inventory was replaced"));
         }
-        file.append(line.as_bytes())?;
-        Ok(Tail { offset: tail.offset + line.len() as u64, ..tail })
+        let lines: String = changes.iter().map(Change::line).collect();
+        file.append(lines.as_bytes())?;
+        Ok(Tail { offset: tail.offset + lines.len() as u64, ..tail })
+    }
+
+    pub(crate) fn ends_at(self, tail: Tail) -> bool {
+        self.folder.open_file(self.name).and_then(|file| file.size()).is_ok_and(|size| size == tail.offset)
     }
 
     pub(crate) fn sync(self, tail: Tail) -> io::Result<Tail> {
-        self.folder.open_file(self.name)?.sync()?;
-        if !tail.is_name_durable {
-            self.folder.sync()?;
-        }
+        let sync_name = || if tail.is_name_durable { Ok(()) } else { self.folder.sync() };
+        self.folder.open_file(self.name)?.sync().and_then(|()| sync_name()).inspect_err(|_| self.end_with_invalid_line())?;
         Ok(Tail { is_name_durable: true, ..tail })
+    }
+
+    /// After a failed sync, the file looks complete although the disk may not have it. With this line, even the next process
+    /// rewrites the file instead of appending to it.
+    fn end_with_invalid_line(self) {
+        let _ = self.folder.append_file(self.name).and_then(|mut file| file.append(b"sync failed\n"));
     }
 
     /// Removes the file durably.

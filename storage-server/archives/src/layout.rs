@@ -134,7 +134,3 @@ fn keep_foreign(root: &dyn Folder, copy: CopyId, deleted: &str) -> io::Result<()
     warn!(%copy, directory, "deleted copy had entries of other programs, keeping them");
     Ok(())
 }
-
-pub(crate) fn remove_files(folder: &dyn Folder, prefix: &str) -> io::Result<()> {
-    folder.names(prefix)?.iter().try_for_each(|name| folder.remove(name))
-}

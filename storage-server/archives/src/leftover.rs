@@ -17,7 +17,9 @@ use crate::{
     channel::malformed,
     copy::{Piece, SourceClient},
     layout::{OBJECT, if_found, incoming_name, object_names},
-    store::{Author, Limits},
+    replacement::replacements,
+    state::{Entry, State},
+    store::{Arrival, Author, CopyListing, Limits},
 };
 
 /// A leftover copy, and the home of its archive.
@@ -30,22 +32,24 @@ pub struct Pair {
 }
 
 impl ArchiveStore {
+    /// The listing also offers the damaged objects whose hash is known. If their read fails, the home records exactly what is lost.
     pub(crate) async fn list_leftover(&self, copy: CopyId) -> Result<Listing, ArchiveRefusal> {
         if self.is_complete(copy).await? {
-            return self.list(copy).await;
+            let listing = self.list(copy).await?;
+            return self.in_copy(copy, |copy| Ok(with_known_hashes(listing, copy.state()))).await;
         }
         let Some(folder) = self.open_leftover(copy).await? else { return self.list_vanished(copy).await };
         self.list_folder(folder).await
     }
 
     pub(crate) async fn is_complete(&self, copy: CopyId) -> Result<bool, ArchiveRefusal> {
-        self.locked(copy, move |store| Ok(if_found(store.root()?.open(&copy.to_string()))?.is_some())).await
+        self.locked(copy, |lock| lock.is_complete()).await
     }
 
     /// The leftover of a failed move can be incomplete.
     pub(crate) async fn open_leftover(&self, copy: CopyId) -> Result<Option<Box<dyn Folder>>, ArchiveRefusal> {
-        self.locked(copy, move |store| {
-            let root = store.root()?;
+        self.locked(copy, move |lock| {
+            let root = lock.store.root()?;
             match if_found(root.open(&copy.to_string()))? {
                 None => Ok(if_found(root.open(&incoming_name(copy)))?),
                 complete => Ok(complete),
@@ -53,6 +57,18 @@ impl ArchiveStore {
         })
         .await
     }
+}
+
+fn with_known_hashes(Listing { mut objects, unreadable }: Listing, state: &State) -> Listing {
+    let mut without_hash = Vec::new();
+    for name in unreadable {
+        match state.get(&name) {
+            Some(Entry { size, hash: Some(hash) }) => objects.push(ObjectInfo { name, size, hash }),
+            _ => without_hash.push(name),
+        }
+    }
+    objects.sort_by(|one, other| one.name.cmp(&other.name));
+    Listing { objects, unreadable: without_hash }
 }
 
 /// Succeeds if the home has no damage, and has just read each object of the leftover from its disk, unless the device has deleted it.
@@ -72,15 +88,21 @@ pub async fn read_back(pair: Pair, home: Source, leftover: &ArchiveStore) -> Res
 }
 
 /// Replaces the damaged and missing objects of the home that the leftover has intact, and returns their number. An object is
-/// accepted only with the hash that the home's inventory has for it.
+/// accepted only with the hash that the home's inventory has for it, under whichever name the leftover has it.
 #[boxed]
 pub async fn repair(pair: Pair, leftover: Source, home: &ArchiveStore) -> Result<u64, ClientError> {
-    let (mut leftover, copy) = (SourceClient::of_pair(leftover, pair, pair.leftover), pair.home.copy);
-    let available = leftover.list_leftover().await?.objects;
+    let mut leftover = SourceClient::of_pair(leftover, pair, pair.leftover);
+    let copy = pair.home.copy;
+    let available = CopyListing { intact: leftover.list_leftover().await?.objects, ..CopyListing::default() };
+    let own = home.prepare_repair(copy, available.intact.clone()).await?;
     // The objects already count for the quota.
-    let (limits, mut repaired) = (Limits::of_transfer(Quota::Unlimited, 0), 0);
-    for object in home.prepare_repair(copy, available).await? {
-        match fetch(&mut leftover, object.clone(), (home, copy), object, Author::Repair, limits).await {
+    let limits = Limits::of_transfer(Quota::Unlimited, 0);
+    let mut repaired = 0;
+    for (index, arrival) in replacements(&own, &available, false).into_values().flatten() {
+        let Arrival::Repair(name) = arrival else { continue };
+        let object = available.intact[index].clone();
+        let stored = ObjectInfo { name, ..object };
+        match fetch(&mut leftover, object, (home, copy), stored, Author::Repair, limits).await {
             Ok(()) => repaired += 1,
             // The leftover has lost the object too, or the device has put or deleted it meanwhile.
             Err(error)

@@ -4,6 +4,16 @@
 //! an [`ArchiveClient`], and to the targets of moves, which run [`copy`]. A copy that a move has left behind is
 //! deleted only after [`read_back`], and until then it can [`repair`] the home. One that has diverged needs a [`merge`] first.
 //! [`Repositories`] serves the archives that restic writes, and [`Mirrors`] keeps their second copies. The messages are in [`bursar_protocol`].
+//!
+//! Read it from the bottom up:
+//!
+//! | layer | modules |
+//! |---|---|
+//! | clients | `service`, `repository`, `client` |
+//! | between two copies | `copy`, `mirror`, `leftover`, `merge`, `replacement` |
+//! | one copy, under its lock | `store`: first `locked`, then `commit`, `collector` and `audit` |
+//! | files | `layout`, `object`, `inventory` |
+//! | what a copy must hold | `state` |
 
 mod channel;
 mod client;
@@ -16,8 +26,10 @@ mod mirror;
 mod object;
 mod own_files;
 mod pacer;
+mod replacement;
 mod repository;
 mod service;
+mod state;
 mod store;
 
 pub use client::{ArchiveClient, ClientError, Endpoint, describe};

@@ -19,9 +19,8 @@ use tracing::warn;
 use crate::{
     ArchiveStore, ClientError, Pair, Source,
     copy::SourceClient,
-    inventory::Entry,
     leftover::fetch,
-    repository::Stored,
+    state::{Entry, Stored},
     store::{Author, Limits},
 };
 
@@ -48,17 +47,19 @@ pub(crate) async fn take_over(pair: Pair, terms: MergeTerms, leftover: Source, h
     home.prepare_merge(copy).await?;
     let (own, offered) = (home.list(copy).await?, leftover.list_leftover().await?);
     check_same_repository(&own.objects, &offered.objects)?;
+    let damaged = home.in_copy(copy, |copy| Ok(copy.damaged_entries())).await?;
     // The objects are in the fleet already, so a quota must not keep them from their archive.
     let (author, limits) = (Author::Device { fence: terms.fence }, Limits::of_transfer(Quota::Unlimited, terms.reserve_percent));
     let unreadable = offered.unreadable.into_iter().filter(|name| !has_name(&own, name));
-    let mut lost: Vec<_> = unreadable.map(|name| (name, Entry { size: 0, hash: None })).collect();
+    let mut lost: Vec<_> = unreadable.map(|name| (name, Entry::without_hash(0))).collect();
     for object in offered.objects {
         // The repair replaces what is damaged.
-        let is_stored = |object: &ObjectInfo| find(&own, &object.name) == Some(object) || home.is_lacking(copy, object);
-        if is_stored(&object) {
+        let damaged = damaged.get(&object.name);
+        if find(&own, &object.name) == Some(&object) || damaged == Some(&Entry::from(&object)) {
             continue;
         }
-        let conflicts = has_name(&own, &object.name) && !home.lacks_any(copy, &object.name);
+        // Any contents are better than those of a damaged object whose hash is unknown.
+        let conflicts = has_name(&own, &object.name) && damaged.is_none_or(|entry| entry.hash.is_some());
         let stored = ObjectInfo { name: if conflicts { conflict_name(&object) } else { object.name.clone() }, ..object.clone() };
         match fetch(&mut leftover, object, (home, copy), stored.clone(), author, limits).await {
             Err(error) if matches!(error.code(), Some(Code::ObjectDamaged | Code::ObjectNotFound | Code::HashMismatch)) => {

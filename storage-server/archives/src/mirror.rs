@@ -3,7 +3,7 @@
 //! All transfers are *pulls*: a server lists the other copy, compares it with its own, and reads what it needs.
 //!
 //! ```text
-//! listing ──> plan ──> stages: add packs, indexes, snapshots ──> delete snapshots, indexes, packs
+//! scheduler ──> round ──> listing ──> plan ──> stages: add packs, indexes, snapshots ──> delete snapshots, indexes, packs
 //! ```
 //!
 //! A mirror deletes an object only if the source has it in its trash, or has recorded its removal. Any other object that only the
@@ -13,6 +13,8 @@ mod download;
 mod partner;
 mod plan;
 mod pull;
+mod round;
+mod scheduler;
 mod serving;
 
 use std::{
@@ -21,9 +23,10 @@ use std::{
 };
 
 use bursar_domain::{
-    ArchiveGuid, Cursor, Epoch, ServerId,
+    ArchiveGuid, Cursor, Epoch, ServerId, Timestamp,
     archive::{CopyId, ObjectSummary},
-    mirror::{Link, Pairing},
+    destination::DailyWindow,
+    mirror::{Link, Pairing, Report},
     server::Addresses,
 };
 use bursar_macros::boxed;
@@ -35,8 +38,7 @@ use crate::{
     ArchiveStore, ClientError, HostedStorePoint, RepositoryHost, TermsFiles,
     own_files::{Issued, OwnFiles},
     pacer::Pacer,
-    repository::Stored,
-    store::{CopyLocks, CopyState},
+    store::{CopyListing, CopyLocks},
 };
 use partner::Partner;
 use pull::Pull;
@@ -82,6 +84,16 @@ pub trait MirrorHost: RepositoryHost {
 
     /// The bytes per second that this server may send to all mirrors together.
     fn mirror_rate(&self) -> Option<u64>;
+
+    /// The time of day to which passes are limited.
+    #[doc(hidden)]
+    fn mirror_window(&self) -> Option<DailyWindow> {
+        None
+    }
+
+    /// Passes the result of a round on to the ledger.
+    #[doc(hidden)]
+    fn report_mirror(&self, _copy: CopyId, _report: Report) {}
 }
 
 /// The sources and mirrors of one server. Clones share their state.
@@ -149,13 +161,13 @@ impl Mirrors {
     #[boxed]
     pub async fn compare(&self, copy: CopyId) -> Result<Comparison, ClientError> {
         let own = self.linked(copy).await?;
-        // Before the audits, so that retries cause no work on the disk.
+        // First, so that retries cause no work on the disk.
         own.check_may_write()?;
         let mut partner = Partner::connect(&own).await?;
         own.store().record_removals(copy, true).await?;
-        let state = own.state().await?;
-        match partner.compare(MirrorOperation::Compare(plan::digest(&state))).await? {
-            Comparison::Equal { .. } => own.acknowledge(Comparison::Equal { removals_until: state.removals.until() }).await,
+        let listing = own.listing().await?;
+        match partner.compare(MirrorOperation::Compare(plan::digest(&listing))).await? {
+            Comparison::Equal { .. } => own.acknowledge(Comparison::Equal { removals_until: listing.removals.until() }).await,
             different => Ok(different),
         }
     }
@@ -194,15 +206,16 @@ impl Mirrors {
     #[doc(hidden)]
     #[boxed]
     pub async fn beyond_repair(&self, copy: CopyId) -> Result<BTreeSet<ObjectName>, ClientError> {
-        let own = self.linked(copy).await?;
-        let damaged = own.store().damaged_names(copy);
-        own.verify_counterparts(&damaged).await?;
-        Ok(Pull::begin(own).await?.beyond_repair(damaged))
+        Pull::begin(self.linked(copy).await?).await?.beyond_repair().await
     }
 
     /// For a mirror: has the source compare the two copies.
     pub async fn announce(&self, copy: CopyId) -> Result<(), ClientError> {
         Partner::connect(&self.linked(copy).await?).await?.call(MirrorOperation::Announce).await
+    }
+
+    fn now(&self) -> Timestamp {
+        Timestamp(self.0.clock.now_unix_ms())
     }
 
     async fn linked(&self, copy: CopyId) -> Result<Linked, ArchiveRefusal> {
@@ -240,36 +253,17 @@ impl Linked {
         self.store().check_seal(self.copy(), self.link.fence)
     }
 
-    async fn state(&self) -> Result<CopyState, ArchiveRefusal> {
+    async fn listing(&self) -> Result<CopyListing, ArchiveRefusal> {
         let own = self.clone();
         self.store()
-            .in_copy(self.copy(), move |store, folder| {
+            .in_copy(self.copy(), move |copy| {
                 // A repository is not valid until its rollback has ended.
                 if own.mirrors.0.terms.of_copy(own.copy()).is_some_and(|terms| terms.rollback.is_some()) {
                     return Err(Code::ServerBusy.because("the repository is being rolled back").into());
                 }
-                Ok(store.state_of(own.copy(), &*folder, own.pairing.is_repository)?)
+                Ok(copy.listing(own.pairing.is_repository)?)
             })
             .await
-    }
-
-    /// Has the other copy read its own damaged objects with the same keys again. Their files can have come back.
-    async fn verify_counterparts(&self, damaged: &BTreeSet<ObjectName>) -> Result<(), ClientError> {
-        let keys: BTreeSet<_> = damaged.iter().filter_map(Stored::parse).map(|stored| stored.key).collect();
-        let other = Partner::connect(self).await?.list().await?;
-        let names = other.damaged.into_iter().map(|object| object.name).chain(other.unreadable);
-        for name in names {
-            if Stored::parse(&name).is_none_or(|stored| !keys.contains(&stored.key)) {
-                continue;
-            }
-            // A refusal ends the connection.
-            if let Err(error) = Partner::connect(self).await?.call(MirrorOperation::Verify(name)).await
-                && !matches!(error.code(), Some(Code::ObjectDamaged | Code::ObjectNotFound))
-            {
-                return Err(error);
-            }
-        }
-        Ok(())
     }
 
     async fn acknowledge(&self, comparison: Comparison) -> Result<Comparison, ClientError> {

@@ -12,9 +12,9 @@ use bursar_protocol::{Listing, ObjectInfo, ObjectName};
 use bytes::Bytes;
 
 use crate::{
-    inventory::Entry,
     layout::{OBJECT, file_name, if_found},
     pacer::BLOCK_BYTES,
+    state::Entry,
 };
 
 const FORMAT: &[u8; 8] = b"bursar\0\x01";
@@ -247,6 +247,8 @@ impl ObjectWriter {
         let mut file = folder.append_file(file)?;
         if checksum.bytes() == 0 {
             file.append(&header(checksum.info.size, checksum.info.hash))?;
+        } else if file.size()? != HEADER_BYTES + checksum.bytes() {
+            return Err(io::Error::other("the beginning of the object was removed since it was hashed"));
         }
         Ok(Self { checksum, file })
     }
@@ -254,5 +256,26 @@ impl ObjectWriter {
     pub(crate) fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.checksum.update(bytes);
         self.file.append(bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bursar_net::{DiskVolumes, Volumes};
+
+    use super::*;
+
+    #[test]
+    fn part_that_was_removed_is_not_continued() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let folder = DiskVolumes.open(directory.path()).expect("it exists");
+        let object = ObjectInfo::of(ObjectName::parse("a").expect("a name"), b"contents");
+        let mut writer = ObjectWriter::open(&*folder, "part.a", Checksum::new(object)).expect("a new file");
+        writer.write(b"con").expect("room");
+        let resumed = ObjectWriter::open(&*folder, "part.a", writer.checksum).expect("the part is unchanged");
+
+        folder.remove("part.a").expect("it exists");
+
+        assert!(ObjectWriter::open(&*folder, "part.a", resumed.checksum).is_err());
     }
 }

@@ -9,7 +9,6 @@
 //! says which objects exist. Any other server holds a request until it has found the home: a client that took "not here" for "no
 //! snapshots" would delete all data.
 
-mod catalogue;
 mod damaged_file;
 mod export;
 mod forwarding;
@@ -19,7 +18,6 @@ mod quota;
 mod recent_puts;
 mod routing;
 mod runs;
-mod stored;
 mod terms_files;
 mod usage;
 
@@ -32,11 +30,9 @@ use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, RepositorySecr
 use bytes::Bytes;
 use tokio::time::Instant;
 
-pub(crate) use catalogue::{Catalogue, Catalogues};
 pub use damaged_file::DamagedFile;
 pub use export::{ExportError, Exported, export};
 pub(crate) use quota::Session;
-pub(crate) use stored::Stored;
 pub use terms_files::TermsFiles;
 
 use crate::{Host, service::Permits};

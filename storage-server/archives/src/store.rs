@@ -1,21 +1,30 @@
 //! The copies of archives on one store point.
 //!
-//! Each change to a copy is a blocking job that holds the copy's lock. The job owns the lock, not the future that waits for it,
-//! so a later job never overlaps with that of a dropped future.
+//! ```text
+//! job ──> CopyLock ──> LockedCopy ──┬── commit: inventory, files and state change together
+//!                                   ├── collector: removes objects
+//!                                   └── audit, integrity: compare the files with the state
+//! ```
+//!
+//! All work on a disk is a blocking job. One that uses a copy first gets its [lock](locked). An object whose file is absent or does
+//! not match the [state](crate::state) is *damaged*. It stays in the state until it is repaired, stored again or removed.
 
 mod accounts;
 mod audit;
-mod indexes;
+mod collector;
+mod commit;
 mod integrity;
 mod inventories;
+mod listing;
 mod local_repair;
+mod locked;
 mod merge_marker;
 mod mirroring;
 mod repair;
-mod repositories;
 mod reserve;
 mod scrub;
 mod seal;
+mod states;
 mod streamed;
 mod survey;
 mod unchecked;
@@ -24,37 +33,32 @@ mod upload;
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
 use bursar_domain::{
     archive::{CopyId, Report, Size},
-    archive_move::{Failure, Progress, Route},
     store_point::Quota,
 };
 use bursar_net::{Blocking, Folder};
-use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Listing, ObjectInfo, ObjectName, PAGE_OBJECTS_MAX};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, PAGE_OBJECTS_MAX};
 use tokio::{
-    sync::{Mutex as AsyncMutex, Notify, Semaphore, watch},
+    sync::{Notify, Semaphore, watch},
     time::timeout,
 };
 use tracing::warn;
 
 use crate::{
-    copy::{Manifest, OnDamage},
-    inventory::Entry,
-    layout::{self, DELETED, INCOMING, OBJECT, PART, UPLOAD, file_name, if_found, incoming_name, is_full, object_names},
+    layout::{self, DELETED, INCOMING, OBJECT, PART, file_name, if_found, incoming_name, is_full, object_names},
     object,
     pacer::MOVE_CHUNK_BYTES,
 };
 use accounts::{Account, Accounts};
 pub(crate) use accounts::{Limits, Reservation};
-use audit::is_stray;
-use indexes::{Index, Key};
-use inventories::Inventories;
+pub(crate) use locked::{CopyLock, CopyLocks, LockedCopy};
 pub use mirroring::ChangedCopies;
-pub(crate) use mirroring::{Arrival, CopyState, Removals};
+pub(crate) use mirroring::{Arrival, CopyListing, Removals};
 pub(crate) use reserve::Priority;
 pub use scrub::Scrubber;
 pub(crate) use streamed::StreamedUpload;
@@ -171,32 +175,7 @@ impl ArchiveStore {
 
     /// Durably creates an empty copy, unless it exists.
     pub async fn create(&self, copy: CopyId) -> Result<(), ArchiveRefusal> {
-        self.locked(copy, move |store| {
-            layout::create_durably(&*store.root()?, &copy.to_string())?;
-            store.open_copy(copy).map(drop)
-        })
-        .await
-    }
-
-    /// Durably deletes a copy, complete or not, if it exists.
-    pub async fn delete(&self, copy: CopyId) -> Result<(), ArchiveRefusal> {
-        self.locked(copy, move |store| {
-            let root = store.root()?;
-            // The duplicate goes first, because without its copy it says that the objects are lost. But a copy that outlasted its
-            // seal would accept writes, and then be deleted with them.
-            if store.seal_may_need_duplicate(copy, &*root) {
-                layout::retire(&*root, copy, &copy.to_string())?;
-            }
-            store
-                .remove_duplicate(copy)
-                .inspect_err(|error| warn!(%copy, %error, "cannot remove the duplicate of an inventory"))?;
-            layout::retire(&*root, copy, &incoming_name(copy))?;
-            layout::retire(&*root, copy, &copy.to_string())?;
-            store.account(|accounts| accounts.remove(copy));
-            layout::remove_deleted(&*root, copy)?;
-            Ok(root.sync()?)
-        })
-        .await
+        self.locked(copy, |lock| lock.create()).await
     }
 
     /// The complete copies that can be read. A copy is audited, and loses its temporary files, when it is first seen.
@@ -210,7 +189,7 @@ impl ArchiveStore {
     pub async fn notice_missing(&self) -> Result<(), ArchiveRefusal> {
         let names: BTreeSet<String> = self.run(|store| Ok(store.root()?.names("")?)).await?.into_iter().collect();
         for copy in self.account(|accounts| accounts.sizes()).into_keys().filter(|copy| !names.contains(&copy.to_string())) {
-            self.locked(copy, move |store| store.discover(copy)).await?;
+            self.locked(copy, discover).await?;
         }
         Ok(())
     }
@@ -242,90 +221,21 @@ impl ArchiveStore {
         self.account(Accounts::take_changes)
     }
 
-    /// The report of a move's source once the target has verified its copy.
-    pub async fn confirm(&self, route: &Route) -> Result<Progress, ArchiveRefusal> {
-        self.confirm_with(OnDamage::Fail, route).await
+    /// The usage of a repository may have changed.
+    pub fn note_usage(&self, copy: CopyId) {
+        self.account(|accounts| accounts.changed_usage.insert(copy));
+        self.0.usage_changed.notify_one();
     }
 
-    /// Like [`confirm`](Self::confirm), which reports damage as a failure.
-    pub async fn confirm_with(&self, on_damage: OnDamage, route: &Route) -> Result<Progress, ArchiveRefusal> {
-        let copy = route.from.copy;
-        let manifest = match self.manifest(copy, on_damage).await {
-            Err(refusal) if refusal.code == Code::ArchiveNotHere => return Ok(Progress::Failed(Failure::SourceDamaged)),
-            listed => listed?,
-        };
-        if self.account(|accounts| accounts.seal(copy)) != Some(route.to.copy.generation) {
-            return Ok(Progress::Failed(Failure::DigestMismatch));
-        }
-        let Ok(manifest) = manifest else { return Ok(Progress::Failed(Failure::SourceDamaged)) };
-        bursar_net::point!("archive.confirm.checked");
-        Ok(Progress::Confirmed { digest: manifest.digest() })
-    }
-
-    /// The inner error is a damaged object that is not carried.
-    pub(crate) async fn manifest(
-        &self,
-        copy: CopyId,
-        on_damage: OnDamage,
-    ) -> Result<Result<Manifest, ObjectName>, ArchiveRefusal> {
-        let mut listing = self.list(copy).await?;
-        let mut has_repaired = false;
-        for name in &listing.unreadable {
-            // This records the damage, which keeps the other copy of the move from being deleted.
-            has_repaired |= self.verify(copy, name).await.is_ok();
-        }
-        if has_repaired {
-            listing = self.list(copy).await?;
-        }
-        let carries_damage = on_damage == OnDamage::Carry && !listing.unreadable.is_empty();
-        Ok(Manifest::of(listing, if carries_damage { self.list_damaged(copy).await? } else { Listing::default() }))
-    }
-
-    /// An object is listed as unreadable if its file has vanished, or is that of another object.
-    pub(crate) async fn list(&self, copy: CopyId) -> Result<Listing, ArchiveRefusal> {
-        let listing = self.list_folder(self.in_copy(copy, |_, folder| Ok(folder)).await?).await?;
-        let found: Index = listing.objects.iter().map(Key::of).collect();
-        let is_complete = listing.unreadable.is_empty() && !self.has_damage(copy);
-        if is_complete && self.account(|accounts| accounts.indexes.get(copy) == Some(&found)) {
-            return Ok(listing);
-        }
-        let Listing { mut objects, mut unreadable } = listing;
-        let audit = move |store: &Self, folder: Box<dyn Folder>| {
-            let inventory = store.audit(copy, &*folder)?;
-            objects.retain(|object| !is_stray(&inventory, &object.name));
-            unreadable.retain(|name| !is_stray(&inventory, name));
-            let differs = |object: &&ObjectInfo| {
-                inventory.objects.get(&object.name).is_some_and(|entry| entry.contradicts(Entry::from(*object)))
-            };
-            // Their device may have replaced them since they were listed.
-            let suspects: Vec<_> = objects.iter().filter(differs).map(|object| object.name.clone()).collect();
-            if !suspects.is_empty() {
-                store.audit_suspects(copy, &*folder, suspects)?;
-                objects.retain(|object| !store.is_another_object(copy, object));
+    /// Waits for repositories whose usage may have changed since the last call. Cancel safe.
+    pub async fn changed_usage(&self) -> BTreeSet<CopyId> {
+        loop {
+            let changed = self.account(|accounts| std::mem::take(&mut accounts.changed_usage));
+            if !changed.is_empty() {
+                return changed;
             }
-            Ok(Listing { objects, unreadable })
-        };
-        let Listing { objects, unreadable } = self.in_copy(copy, audit).await?;
-        let mut unreadable = BTreeSet::from_iter(unreadable);
-        self.account(|accounts| {
-            let damaged = accounts.get(copy).into_iter().flat_map(|account| account.damaged.keys());
-            unreadable.extend(damaged.filter(|name| objects.binary_search_by(|object| object.name.cmp(name)).is_err()).cloned());
-        });
-        Ok(Listing { objects, unreadable: unreadable.into_iter().collect() })
-    }
-
-    /// Objects that are put or deleted meanwhile may or may not be listed.
-    pub(crate) async fn list_folder(&self, folder: Box<dyn Folder>) -> Result<Listing, ArchiveRefusal> {
-        let (mut names, mut folder) = self.run(|_| Ok((object_names(&*folder, OBJECT)?.into_iter(), folder))).await?;
-        let mut listing = Listing::default();
-        while names.len() > 0 {
-            let page = move |store: &Self| {
-                object::list(&*folder, names.by_ref().take(store.batching().objects), &mut listing)?;
-                Ok((names, folder, listing))
-            };
-            (names, folder, listing) = self.run(page).await?;
+            self.0.usage_changed.notified().await;
         }
-        Ok(listing)
     }
 
     /// A quota needs the sizes of all copies.
@@ -344,7 +254,7 @@ impl ArchiveStore {
         let mut copies = &with_suffix("").collect::<BTreeSet<_>>() ^ &known;
         copies.extend(with_suffix(INCOMING).chain(with_suffix(DELETED)));
         for copy in copies {
-            match self.locked(copy, move |store| store.discover(copy)).await {
+            match self.locked(copy, discover).await {
                 Err(refusal) if refusal.code == Code::DiskError => {
                     warn!(%copy, error = %refusal, "cannot read a copy, skipping it")
                 }
@@ -353,48 +263,6 @@ impl ArchiveStore {
         }
         self.account(|accounts| accounts.is_scanned = true);
         Ok(())
-    }
-
-    fn discover(&self, copy: CopyId) -> Result<(), StoreError> {
-        let root = self.root()?;
-        layout::remove_deleted(&*root, copy)?;
-        if self.account(|accounts| accounts.incoming(copy)).is_none()
-            && let Some(folder) = if_found(root.open(&incoming_name(copy)))?
-        {
-            let bytes = measure(&*folder, OBJECT)? + measure(&*folder, PART)?;
-            self.account(|accounts| accounts.set_incoming(copy, Some(bytes)));
-        }
-        match if_found(root.open(&copy.to_string()))? {
-            Some(folder) => self.load(copy, &*folder)?,
-            None if self.account(|accounts| accounts.get(copy).is_some()) => self.lose(copy),
-            None => {}
-        }
-        Ok(())
-    }
-
-    /// Needs the lock of the copy.
-    pub(crate) fn open_copy(&self, copy: CopyId) -> Result<Box<dyn Folder>, StoreError> {
-        let Some(folder) = if_found(self.root()?.open(&copy.to_string()))? else {
-            self.lose(copy);
-            return Err(Code::ArchiveNotHere.because(format!("the store point has no copy {copy}")).into());
-        };
-        self.load(copy, &*folder)?;
-        Ok(folder)
-    }
-
-    fn load(&self, copy: CopyId, folder: &dyn Folder) -> io::Result<()> {
-        match self.account(|accounts| accounts.get(copy).map(|account| account.is_audited)) {
-            Some(true) => return Ok(()),
-            Some(false) => {}
-            // A read-only disk can still be restored from.
-            None => _ = remove_temporary_files(folder),
-        }
-        self.audit(copy, folder).map(drop)
-    }
-
-    fn lose(&self, copy: CopyId) {
-        let has_duplicate = Inventories::of(self, copy, None).has_duplicate();
-        self.account(|accounts| accounts.lose(copy, has_duplicate));
     }
 
     pub(crate) fn root(&self) -> Result<Box<dyn Folder>, ArchiveRefusal> {
@@ -407,29 +275,6 @@ impl ArchiveStore {
         let has_changes = accounts.has_changes();
         self.0.has_changes.send_if_modified(|known| std::mem::replace(known, has_changes) != has_changes);
         value
-    }
-
-    /// Runs a job with the lock and the directory of a complete copy.
-    pub(crate) async fn in_copy<T: Send + 'static>(
-        &self,
-        copy: CopyId,
-        work: impl FnOnce(&Self, Box<dyn Folder>) -> Result<T, StoreError> + Send + 'static,
-    ) -> Result<T, ArchiveRefusal> {
-        self.locked(copy, move |store| work(store, store.open_copy(copy)?)).await
-    }
-
-    /// Runs a job with the lock of a copy.
-    pub(crate) async fn locked<T: Send + 'static>(
-        &self,
-        copy: CopyId,
-        work: impl FnOnce(&Self) -> Result<T, StoreError> + Send + 'static,
-    ) -> Result<T, ArchiveRefusal> {
-        let guard = timeout(JOB_TIMEOUT, self.0.locks.of(copy).lock_owned()).await.map_err(|_| stalled())?;
-        self.run(move |store| {
-            let _guard = guard;
-            work(store)
-        })
-        .await
     }
 
     pub(crate) async fn run<T: Send + 'static>(
@@ -450,18 +295,23 @@ impl ArchiveStore {
     }
 }
 
-/// A lock for each copy, which exists while it is in use.
-#[derive(Default)]
-pub(crate) struct CopyLocks(Mutex<BTreeMap<CopyId, Weak<AsyncMutex<()>>>>);
-
-impl CopyLocks {
-    pub(crate) fn of(&self, copy: CopyId) -> Arc<AsyncMutex<()>> {
-        let mut locks = lock(&self.0);
-        locks.retain(|_, lock| lock.strong_count() > 0);
-        let found = locks.get(&copy).and_then(Weak::upgrade).unwrap_or_default();
-        locks.insert(copy, Arc::downgrade(&found));
-        found
+/// Brings the account of a copy in line with its directories.
+fn discover(lock: &mut CopyLock) -> Result<(), StoreError> {
+    let copy = lock.id;
+    let root = lock.store.root()?;
+    layout::remove_deleted(&*root, copy)?;
+    if lock.store.account(|accounts| accounts.incoming(copy)).is_none()
+        && let Some(folder) = if_found(root.open(&incoming_name(copy)))?
+    {
+        let bytes = measure(&*folder, OBJECT)? + measure(&*folder, PART)?;
+        lock.store.account(|accounts| accounts.set_incoming(copy, Some(bytes)));
     }
+    if lock.is_complete()? {
+        lock.load()?;
+    } else if lock.store.account(|accounts| accounts.get(copy).is_some()) {
+        lock.note_missing();
+    }
+    Ok(())
 }
 
 fn stalled() -> ArchiveRefusal {
@@ -476,13 +326,4 @@ fn measure(folder: &dyn Folder, prefix: &str) -> io::Result<u64> {
     object_names(folder, prefix)?.iter().try_fold(0, |sum: u64, name| {
         Ok(sum.saturating_add(object::stored_bytes(folder, &file_name(prefix, name))?.unwrap_or(0)))
     })
-}
-
-/// One of them can be a deleted object, whose rename a killed process has not synced. Its room is free only after that.
-fn remove_temporary_files(folder: &dyn Folder) -> io::Result<()> {
-    if folder.names(UPLOAD)?.is_empty() {
-        return Ok(());
-    }
-    layout::remove_files(folder, UPLOAD)?;
-    folder.sync()
 }

@@ -15,8 +15,6 @@ mod clients;
 mod jobs;
 mod keyed_tasks;
 mod links;
-mod mirror_round;
-mod mirrors;
 mod repair;
 mod reporter;
 mod scrub;
@@ -163,7 +161,7 @@ impl Archives {
                 never = usage::run(&self, &local.store), if has_archives => return never,
                 never = scrub::run(&self, id, &local.store, &round_started), if has_archives => return never,
                 never = repair::run(&self, &local.store, damage_found.subscribe()), if has_archives => return never,
-                never = mirrors::run(&self, id, &local.store, damage_found.subscribe()), if has_archives => return never,
+                never = self.mirrors.run(id, &local.store, damage_found.subscribe()), if has_archives => return never,
             }
         }
     }

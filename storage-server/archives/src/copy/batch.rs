@@ -1,17 +1,15 @@
-//! Writes objects into an incoming copy or a mirror, and syncs them together. All functions block, and need the lock of the copy.
+//! Writes objects into an incoming copy or a mirror, and syncs them together. All functions block.
 
 use std::{collections::BTreeMap, io};
 
-use bursar_domain::archive::CopyId;
 use bursar_net::Folder;
 use bursar_protocol::{ObjectInfo, ObjectName};
 
 use super::{BATCH_BYTES, Piece};
 use crate::{
-    ArchiveStore,
     layout::{self, DELETED, OBJECT, PART, file_name, incoming_name},
     object::{Checksum, ObjectWriter},
-    store::Reservation,
+    store::{CopyLock, Reservation},
 };
 
 /// Up to this many files are synced one by one. For more, a sync of the whole file system is faster.
@@ -25,7 +23,6 @@ pub(crate) enum Rejected {
 }
 
 pub(crate) struct Batch {
-    copy: CopyId,
     reservation: Reservation,
     wanted: BTreeMap<ObjectName, Checksum>,
     current: Option<Part>,
@@ -46,12 +43,12 @@ struct Part {
 }
 
 impl Batch {
-    pub(crate) fn new(copy: CopyId, folder: Box<dyn Folder>, reservation: Reservation, wanted: Vec<Checksum>) -> Self {
+    pub(crate) fn new(folder: Box<dyn Folder>, reservation: Reservation, wanted: Vec<Checksum>) -> Self {
         let wanted = wanted.into_iter().map(|checksum| (checksum.info.name.clone(), checksum)).collect();
-        Self { copy, reservation, wanted, current: None, parts: Parts { folder, complete: Vec::new() } }
+        Self { reservation, wanted, current: None, parts: Parts { folder, complete: Vec::new() } }
     }
 
-    pub(crate) fn write(&mut self, pieces: Vec<Piece>) -> io::Result<Result<(), Rejected>> {
+    pub(crate) fn write(&mut self, lock: &CopyLock, pieces: Vec<Piece>) -> io::Result<Result<(), Rejected>> {
         for piece in pieces {
             let part = match (piece, self.current.take()) {
                 (Piece::Object(object), None) => {
@@ -66,7 +63,7 @@ impl Batch {
                 }
                 (Piece::Data(bytes), Some(mut part)) if bytes.len() as u64 <= part.writer.checksum.remaining() => {
                     part.writer.write(&bytes)?;
-                    self.reservation.count_incoming(self.copy, bytes.len() as u64);
+                    self.reservation.count_incoming(lock.id, bytes.len() as u64);
                     part
                 }
                 _ => return Ok(Err(Rejected::Unexpected)),
@@ -102,8 +99,8 @@ impl Batch {
     }
 
     /// Returns the objects that are durable now.
-    pub(super) fn commit(self, store: &ArchiveStore, root: &dyn Folder) -> io::Result<(Vec<ObjectInfo>, Reservation)> {
-        self.sync_and_rename().inspect_err(|_| discard(store, root, self.copy))?;
+    pub(super) fn commit(self, lock: &CopyLock, root: &dyn Folder) -> io::Result<(Vec<ObjectInfo>, Reservation)> {
+        self.sync_and_rename().inspect_err(|_| discard(lock, root))?;
         Ok((self.parts.complete.into_iter().map(|(object, _)| object).collect(), self.reservation))
     }
 
@@ -143,9 +140,10 @@ impl Parts {
 }
 
 /// After a failed sync, an incoming copy can look complete although the disk does not have it. It must not be resumed.
-pub(super) fn discard(store: &ArchiveStore, root: &dyn Folder, copy: CopyId) {
+pub(super) fn discard(lock: &CopyLock, root: &dyn Folder) {
+    let copy = lock.id;
     // The rename must stay even if syncs keep failing. If a step fails, the move still ends with the first error.
     let _ = layout::remove_deleted(root, copy);
     let _ = root.rename_new(&incoming_name(copy), &format!("{copy}{DELETED}")).and_then(|()| layout::remove_deleted(root, copy));
-    store.account(|accounts| accounts.set_incoming(copy, None));
+    lock.store.account(|accounts| accounts.set_incoming(copy, None));
 }

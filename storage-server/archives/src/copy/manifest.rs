@@ -6,10 +6,7 @@ use bursar_domain::{Hash, archive::Size, archive_move::digest_with_damage};
 use bursar_protocol::{Listing, ObjectInfo, ObjectName};
 
 use super::Copied;
-use crate::{
-    inventory::{Entry, Inventory},
-    object,
-};
+use crate::{object, state::State};
 
 /// What a move does when its source has damaged objects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,10 +41,8 @@ impl Manifest {
         self.find_intact(&object.name) == Some(object) || self.damaged.get(&object.name) == Some(object)
     }
 
-    pub(super) fn inventory(&self) -> Inventory {
-        let mut inventory = Inventory::of(&self.intact);
-        inventory.objects.extend(self.damaged.iter().map(|(name, object)| (name.clone(), Entry::from(object))));
-        inventory
+    pub(super) fn state(&self) -> State {
+        State::of(self.intact.iter().chain(self.damaged.values()))
     }
 
     /// It does not depend on which objects are damaged.

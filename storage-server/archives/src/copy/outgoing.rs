@@ -80,7 +80,7 @@ impl Outgoing {
         }
         let folder = match queue.folder.take() {
             Some(folder) => folder,
-            None => self.store.in_copy(self.copy, |_, folder| Ok(folder)).await?,
+            None => self.store.folder_of(self.copy).await?,
         };
         let read = move |store: &ArchiveStore| {
             Ok(queue

@@ -4,17 +4,17 @@
 use std::collections::BTreeMap;
 
 use bursar_domain::store_point::Quota;
-use bursar_net::Folder;
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, MirrorOperation, ObjectName, READ_OBJECTS_MAX};
 use tokio::sync::mpsc;
 
-use super::{Linked, Partner, Pull, plan::Fetch};
+use super::{Linked, Partner, Pull};
 use crate::{
-    ArchiveStore, CHUNK_BYTES, ClientError,
+    CHUNK_BYTES, ClientError,
     channel::{Receiver, malformed},
     copy::{Batch, Parts, Rejected},
     object::Checksum,
-    store::{Arrival, Limits, Reservation},
+    replacement::Fetch,
+    store::{Arrival, CopyLock, Limits, LockedCopy, Reservation},
 };
 
 impl Pull {
@@ -64,13 +64,15 @@ impl Linked {
             Limits::of_transfer(self.hosted.quota, self.pairing.reserve_percent)
         };
         self.store().prepare_for(limits.quota).await?;
-        let (copy, bytes) = (self.copy(), wanted.iter().map(Checksum::remaining).fold(0, u64::saturating_add));
-        let begin = move |store: &ArchiveStore, folder: Box<dyn Folder>| {
-            let mut reservation = Reservation::new(store, bytes, limits, folder.space()?)?;
+        let bytes = wanted.iter().map(Checksum::remaining).fold(0, u64::saturating_add);
+        let begin = move |lock: &mut CopyLock| {
+            lock.load()?;
+            let folder = lock.folder()?;
+            let mut reservation = Reservation::new(&lock.store, bytes, limits, folder.space()?)?;
             reservation.add_written(wanted.iter().map(Checksum::bytes).sum(), limits.quota)?;
-            Ok(Batch::new(copy, folder, reservation, wanted))
+            Ok(Batch::new(folder, reservation, wanted))
         };
-        self.store().in_copy(copy, begin).await
+        self.store().locked(self.copy(), begin).await
     }
 
     /// Writes the response into parts, and passes the complete ones on.
@@ -85,15 +87,16 @@ impl Linked {
         loop {
             // After an error, the objects that have arrived are still installed.
             let ((pieces, is_last), error) = chunk.map_or_else(|error| ((Vec::new(), true), Some(error)), |chunk| (chunk, None));
-            let write = move |store: &ArchiveStore, folder: Box<dyn Folder>| {
-                let rejected = batch.write(pieces)?.err();
-                let parts =
-                    (is_last || rejected.is_some() || batch.is_full(store.batching().objects)).then(|| batch.split_off(folder));
+            let write = move |lock: &mut CopyLock| {
+                let folder = lock.folder()?;
+                let rejected = batch.write(lock, pieces)?.err();
+                let parts = (is_last || rejected.is_some() || batch.is_full(lock.store.batching().objects))
+                    .then(|| batch.split_off(folder));
                 Ok((batch, parts, rejected))
             };
             let next = async { if is_last { Ok((Vec::new(), true)) } else { receiver.pieces(chunk_bytes).await } };
             let (written, parts, rejected);
-            (written, chunk) = tokio::join!(biased; self.store().in_copy(self.copy(), write), next);
+            (written, chunk) = tokio::join!(biased; self.store().locked(self.copy(), write), next);
             (batch, parts, rejected) = written?;
             let has_failed = match parts {
                 Some(parts) => complete.send(parts).await.is_err(),
@@ -118,13 +121,13 @@ impl Linked {
             self.store().run(move |_| Ok(parts.sync_or_remove()?)).await?;
             bursar_net::point!("mirror.objects.synced");
             let own = self.clone();
-            let install = move |store: &ArchiveStore, folder: Box<dyn Folder>| {
+            let install = move |copy: &mut LockedCopy<'_>| {
                 let _until_counted = reservation;
                 // A repair restores what the inventory already has, so a seal does not stop it.
                 if !is_repair {
                     own.check_may_write()?;
                 }
-                Ok(store.install_parts(own.copy(), &*folder, objects)?)
+                Ok(copy.install_parts(objects)?)
             };
             stored.extend(self.store().in_copy(self.copy(), install).await?);
         }

@@ -8,7 +8,7 @@ use super::Linked;
 use crate::{
     ClientError,
     channel::{Channel, DIAL_TIMEOUT, Frame, Receiver, malformed},
-    store::CopyState,
+    store::CopyListing,
 };
 
 pub(super) struct Partner {
@@ -47,12 +47,12 @@ impl Partner {
         receiver.expect(ArchiveResponse::Done).await.map(|()| comparison)
     }
 
-    pub(super) async fn list(&mut self) -> Result<CopyState, ClientError> {
+    pub(super) async fn list(&mut self) -> Result<CopyListing, ClientError> {
         let receiver = self.request(MirrorOperation::List).await?;
         let intact = receiver.listing().await?.objects;
         let Listing { objects: damaged, unreadable } = receiver.listing().await?;
         let removals = receiver.removals().await?;
         receiver.expect(ArchiveResponse::Done).await?;
-        Ok(CopyState { intact, damaged, unreadable, removals })
+        Ok(CopyListing { intact, damaged, unreadable, removals })
     }
 }

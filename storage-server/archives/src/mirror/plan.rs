@@ -3,24 +3,21 @@
 //! restic stores packs, then indexes, then snapshots, and deletes in the opposite order. The stages keep that order, so a copy
 //! that was a valid repository stays one, wherever a pull is interrupted.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use bursar_domain::{Hash, Timestamp};
 use bursar_protocol::{ObjectInfo, ObjectKey, ObjectKind, ObjectName};
 
 use crate::{
-    inventory::Entry,
     merge::conflict_name,
     object,
-    repository::Stored,
-    store::{Arrival, CopyState},
+    replacement::Fetch,
+    state::{Entry, Stored},
+    store::{Arrival, CopyListing},
 };
 
 /// The order in which objects are added.
 const KINDS: [ObjectKind; 5] = [ObjectKind::Keys, ObjectKind::Config, ObjectKind::Data, ObjectKind::Index, ObjectKind::Snapshots];
-
-/// An intact object of the other copy, by its position in the listing.
-pub(super) type Fetch = (usize, Arrival);
 
 /// Additions that do not depend on each other.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -64,7 +61,7 @@ pub(super) enum Direction {
 
 /// A copy, prepared for lookups.
 struct Side<'s> {
-    state: &'s CopyState,
+    listing: &'s CopyListing,
     /// `None` if the hash is unknown.
     by_name: BTreeMap<&'s ObjectName, Option<&'s ObjectInfo>>,
     /// The latest deletion of each object in the trash.
@@ -72,13 +69,13 @@ struct Side<'s> {
 }
 
 impl<'s> Side<'s> {
-    fn of(state: &'s CopyState, is_repository: bool) -> Self {
-        let known = state.intact.iter().chain(&state.damaged).map(|object| (&object.name, Some(object)));
-        let by_name: BTreeMap<_, _> = known.chain(state.unreadable.iter().map(|name| (name, None))).collect();
+    fn of(listing: &'s CopyListing, is_repository: bool) -> Self {
+        let known = listing.intact.iter().chain(&listing.damaged).map(|object| (&object.name, Some(object)));
+        let by_name: BTreeMap<_, _> = known.chain(listing.unreadable.iter().map(|name| (name, None))).collect();
         let stored = by_name.keys().filter(|_| is_repository).filter_map(|name| Stored::parse(name));
         let trash =
             stored.filter(|stored| stored.deleted.is_some()).map(|stored| ((stored.key, stored.arrived), stored)).collect();
-        Self { state, by_name, trash }
+        Self { listing, by_name, trash }
     }
 
     fn has(&self, stored: Stored) -> bool {
@@ -86,7 +83,7 @@ impl<'s> Side<'s> {
     }
 
     fn has_intact(&self, name: &ObjectName) -> bool {
-        self.state.intact.binary_search_by(|object| object.name.cmp(name)).is_ok()
+        self.listing.intact.binary_search_by(|object| object.name.cmp(name)).is_ok()
     }
 
     fn in_trash(&self, stored: Stored) -> Option<Stored> {
@@ -105,14 +102,14 @@ struct Planner<'p> {
 
 impl Plan {
     /// `horizon` is that of the own trash, and `None` if the archive is no repository.
-    pub(super) fn of(own: &CopyState, other: &CopyState, direction: Direction, horizon: Option<Timestamp>) -> Self {
-        let [own_side, other_side] = [own, other].map(|state| Side::of(state, horizon.is_some()));
+    pub(super) fn of(own: &CopyListing, other: &CopyListing, direction: Direction, horizon: Option<Timestamp>) -> Self {
+        let [own_side, other_side] = [own, other].map(|listing| Side::of(listing, horizon.is_some()));
         let mut planner = Planner { own: own_side, other: other_side, direction, horizon, plan: Self::default() };
         other.intact.iter().enumerate().for_each(|(index, object)| planner.add(object, Some(index)));
         other.damaged.iter().for_each(|object| planner.add(object, None));
         let is_lasting = |name: &ObjectName| horizon.is_none() || Stored::is_lasting(name);
         for name in other.unreadable.iter().filter(|name| is_lasting(name)) {
-            planner.add_as(name.clone(), planner.stored(name), Entry { size: 0, hash: None }, None);
+            planner.add_as(name.clone(), planner.stored(name), Entry::without_hash(0), None);
         }
         if direction == Direction::Follow {
             own.unreadable.iter().for_each(|name| planner.delete_unreadable(name));
@@ -148,7 +145,7 @@ impl Planner<'_> {
     fn add(&mut self, object: &ObjectInfo, index: Option<usize>) {
         let (stored, own) = (self.stored(&object.name), self.own.by_name.get(&object.name).copied());
         let is_deleted_here =
-            self.direction == Direction::TakeBack && stored.is_none() && self.own.state.removals.contains(object);
+            self.direction == Direction::TakeBack && stored.is_none() && self.own.listing.removals.contains(object);
         let name = match (own, stored) {
             // The repair replaces an object whose hash is unknown.
             (Some(None), _) => return,
@@ -178,7 +175,7 @@ impl Planner<'_> {
     fn replace(&mut self, own: &ObjectInfo, index: Option<usize>) {
         let kept = conflict_name(own);
         let is_kept = self.other.has_intact(&kept) || (self.other.by_name.contains_key(&kept) && !self.own.has_intact(&own.name));
-        if !self.other.state.removals.contains(own) && !is_kept {
+        if !self.other.listing.removals.contains(own) && !is_kept {
             self.plan.has_surplus = true;
         } else if let Some(index) = index {
             // In the last stage, so that the copy has the former contents under their other name by then.
@@ -204,7 +201,7 @@ impl Planner<'_> {
             return;
         }
         let in_trash = stored.and_then(|stored| self.other.in_trash(stored));
-        if in_trash.is_none() && !self.other.state.removals.contains(object) {
+        if in_trash.is_none() && !self.other.listing.removals.contains(object) {
             self.plan.has_surplus = true;
             return;
         }
@@ -224,46 +221,10 @@ impl Planner<'_> {
     }
 }
 
-/// The objects of the other copy that replace damaged ones, and whether others have no replacement.
-pub(super) fn repairs(own: &CopyState, other: &CopyState, is_repository: bool) -> (Vec<Fetch>, bool) {
-    let all = replacements(own, other, is_repository);
-    let is_stuck = all.values().any(Option::is_none);
-    // The next repair takes an object that is needed twice.
-    let mut used = BTreeSet::new();
-    (all.into_values().flatten().filter(|(index, _)| used.insert(*index)).collect(), is_stuck)
-}
-
-/// The replacement of each damaged object, if the other copy has one. An object can be in the trash of only one copy, so it is
-/// found by its hash. If that is unknown, its key and its time of arrival identify it.
-pub(super) fn replacements<'s>(
-    own: &'s CopyState,
-    other: &CopyState,
-    is_repository: bool,
-) -> BTreeMap<&'s ObjectName, Option<Fetch>> {
-    let by_hash: BTreeMap<Hash, usize> = other.intact.iter().enumerate().map(|(index, object)| (object.hash, index)).collect();
-    let by_name = |name: &ObjectName| other.intact.binary_search_by(|object| object.name.cmp(name)).ok();
-    // The next pass deletes what the source has removed, so that needs no repair.
-    let is_removed = |object: &ObjectInfo| other.removals.contains(object) && !by_hash.contains_key(&object.hash);
-    let mut replacements = BTreeMap::new();
-    for object in own.damaged.iter().filter(|object| !is_removed(object)) {
-        let same = by_name(&object.name).filter(|index| other.intact[*index].hash == object.hash);
-        let index = same.or(by_hash.get(&object.hash).copied());
-        replacements.insert(&object.name, index.map(|index| (index, Arrival::Repair(object.name.clone()))));
-    }
-    let upload = |name: &ObjectName| Stored::parse(name).filter(|_| is_repository).map(|stored| (stored.key, stored.arrived));
-    let by_upload: BTreeMap<_, _> =
-        other.intact.iter().enumerate().filter_map(|(index, object)| Some((upload(&object.name)?, index))).collect();
-    for name in &own.unreadable {
-        let index = by_name(name).or_else(|| by_upload.get(&upload(name)?).copied());
-        replacements.insert(name, index.map(|index| (index, Arrival::RepairWithoutHash(name.clone()))));
-    }
-    replacements
-}
-
 /// It is the same for two copies that have the same objects and the same trash, damaged or not.
-pub(super) fn digest(state: &CopyState) -> Hash {
-    let without_hash = state.unreadable.iter().map(|name| ObjectInfo { name: name.clone(), size: 0, hash: Hash::ZERO });
-    let mut all: Vec<_> = state.intact.iter().chain(&state.damaged).cloned().chain(without_hash).collect();
+pub(super) fn digest(listing: &CopyListing) -> Hash {
+    let without_hash = listing.unreadable.iter().map(|name| ObjectInfo { name: name.clone(), size: 0, hash: Hash::ZERO });
+    let mut all: Vec<_> = listing.intact.iter().chain(&listing.damaged).cloned().chain(without_hash).collect();
     all.sort_unstable_by(|one, other| one.name.cmp(&other.name));
     object::digest(&all)
 }

@@ -2,24 +2,26 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bursar_domain::{Timestamp, archive::ObjectSummary};
-use bursar_net::Folder;
-use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Comparison, OBJECTS_MAX, ObjectKind, ObjectName};
+use bursar_domain::archive::ObjectSummary;
+use bursar_protocol::{
+    ArchiveRefusal, ArchiveRefusalCode as Code, Comparison, MirrorOperation, OBJECTS_MAX, ObjectKey, ObjectKind, ObjectName,
+};
 use tokio::sync::OwnedMutexGuard;
 use tracing::info;
 
 use super::{
     Linked, Partner, Repaired,
-    plan::{self, Deletion, Direction, Fetch, Plan},
+    plan::{Deletion, Direction, Plan},
 };
 use crate::{
-    ArchiveStore, ClientError,
+    ClientError,
     copy::open_part,
-    layout::{OBJECT, PART, file_name, if_found, object_names},
+    layout::{PART, file_name, if_found, object_names},
     merge::check_same_repository,
     object::Checksum,
-    repository::{Catalogue, Stored},
-    store::{CopyState, StoreError},
+    replacement::{Fetch, repairs, replacements},
+    state::Stored,
+    store::{CopyListing, LockedCopy, StoreError},
 };
 
 /// restic takes an older lock for stale.
@@ -29,10 +31,10 @@ const LOCK_MS: u64 = 30 * 60 * 1_000;
 pub(super) struct Pull {
     pub(super) own: Linked,
     pub(super) partner: Partner,
-    pub(super) other: CopyState,
+    pub(super) other: CopyListing,
     /// The beginnings of objects that an earlier pull has left. `None` if a file is of no use.
     pub(super) parts: BTreeMap<ObjectName, Option<Checksum>>,
-    state: CopyState,
+    listing: CopyListing,
     _exclusive: OwnedMutexGuard<()>,
 }
 
@@ -45,26 +47,30 @@ impl Drop for Merging {
     }
 }
 
+fn key_of(name: &ObjectName) -> Option<ObjectKey> {
+    Stored::parse(name).map(|stored| stored.key)
+}
+
 impl Pull {
     pub(super) async fn begin(own: Linked) -> Result<Self, ClientError> {
         let (store, copy) = (own.store(), own.copy());
         let exclusive = own.mirrors.0.pulls.of(copy).lock_owned().await;
         let mut parts = BTreeMap::new();
-        for name in store.in_copy(copy, |_, folder| Ok(object_names(&*folder, PART)?)).await? {
+        for name in store.in_copy(copy, |copy| Ok(object_names(&*copy.folder, PART)?)).await? {
             let part = name.clone();
-            let opened = store.in_copy(copy, move |_, folder| Ok(open_part(&*folder, &part))).await?;
+            let opened = store.in_copy(copy, move |copy| Ok(open_part(&*copy.folder, &part))).await?;
             parts.insert(name, store.hash_part(opened).await?);
         }
         let mut partner = Partner::connect(&own).await?;
-        let (other, state) = tokio::join!(biased; partner.list(), own.state());
-        Ok(Self { other: other?, state: state?, own, partner, parts, _exclusive: exclusive })
+        let (other, listing) = tokio::join!(biased; partner.list(), own.listing());
+        Ok(Self { other: other?, listing: listing?, own, partner, parts, _exclusive: exclusive })
     }
 
     /// A pass of the mirror.
     pub(super) async fn follow(mut self) -> Result<Comparison, ClientError> {
         let plan = self.plan(Direction::Follow);
         if plan.has_surplus {
-            check_same_repository(&self.state.intact, &self.other.intact)?;
+            check_same_repository(&self.listing.intact, &self.other.intact)?;
         }
         self.add(&plan).await?;
         if plan.has_surplus {
@@ -90,12 +96,12 @@ impl Pull {
 
     /// The source takes back what only the mirror has.
     pub(super) async fn merge(mut self) -> Result<(), ClientError> {
-        check_same_repository(&self.state.intact, &self.other.intact)?;
+        check_same_repository(&self.listing.intact, &self.other.intact)?;
         self.own.store().set_merging(self.own.copy(), true);
         let _merging = Merging(self.own.clone());
         self.own.store().note_merge(self.own.copy(), self.own.link.fence).await?;
         // A prune can have deleted objects until now.
-        self.state = self.own.state().await?;
+        self.listing = self.own.listing().await?;
         let plan = self.plan(Direction::TakeBack);
         self.add(&plan).await?;
         info!(copy = %self.own.copy(), objects = plan.fetches().count(), "objects taken back from the mirror");
@@ -104,7 +110,7 @@ impl Pull {
 
     pub(super) async fn repair(mut self) -> Result<Repaired, ClientError> {
         self.own.remove_stale_damaged_locks().await?;
-        let (fetches, is_stuck) = plan::repairs(&self.state, &self.other, self.own.pairing.is_repository);
+        let (fetches, is_stuck) = repairs(&self.listing, &self.other, self.own.pairing.is_repository);
         // The other parts belong to a pass that will continue.
         let wanted: BTreeSet<_> = fetches.iter().map(|(index, _)| &self.other.intact[*index].name).collect();
         self.parts.retain(|name, _| wanted.contains(name));
@@ -114,34 +120,53 @@ impl Pull {
         Ok(Repaired { is_stuck: is_stuck || (objects.is_none() && !fetches.is_empty()), objects })
     }
 
-    /// Those of the `damaged` objects for which the other copy has no replacement.
-    pub(super) fn beyond_repair(&self, mut damaged: BTreeSet<ObjectName>) -> BTreeSet<ObjectName> {
-        let replacements = plan::replacements(&self.state, &self.other, self.own.pairing.is_repository);
-        damaged.retain(|name| match replacements.get(name) {
-            Some(replacement) => replacement.is_none(),
-            // It was repaired meanwhile, or it is a lock or a removed object, which no copy repairs.
-            None => self.state.intact.binary_search_by(|object| object.name.cmp(name)).is_err(),
-        });
-        damaged
+    /// The damaged objects for which the other copy has no replacement.
+    pub(super) async fn beyond_repair(mut self) -> Result<BTreeSet<ObjectName>, ClientError> {
+        let replacements = replacements(&self.listing, &self.other, self.own.pairing.is_repository);
+        // `replacements` omits the objects that the other copy has removed.
+        let has_no_replacement = |name: &&ObjectName| replacements.get(name).is_none_or(Option::is_none);
+        let damaged = self.listing.damaged.iter().map(|object| &object.name).chain(&self.listing.unreadable);
+        let mut lost: BTreeSet<_> = damaged.filter(has_no_replacement).cloned().collect();
+        let intact_again = self.verify_counterparts(lost.iter().filter_map(key_of).collect()).await?;
+        lost.retain(|name| key_of(name).is_none_or(|key| !intact_again.contains(&key)));
+        // Locks are not mirrored.
+        let is_lock = |name: &ObjectName| key_of(name).is_some_and(|key| key.kind == ObjectKind::Locks);
+        lost.extend(self.own.store().damaged_names(self.own.copy()).into_iter().filter(is_lock));
+        Ok(lost)
+    }
+
+    /// Has the other copy read its own damaged objects with these keys again. Returns the keys whose files have come back.
+    async fn verify_counterparts(&mut self, keys: BTreeSet<ObjectKey>) -> Result<BTreeSet<ObjectKey>, ClientError> {
+        let mut intact = BTreeSet::new();
+        for name in self.other.damaged.iter().map(|object| &object.name).chain(&self.other.unreadable) {
+            let Some(key) = key_of(name).filter(|key| keys.contains(key)) else { continue };
+            // A refusal ends the connection.
+            match Partner::connect(&self.own).await?.call(MirrorOperation::Verify(name.clone())).await {
+                Ok(()) => _ = intact.insert(key),
+                Err(error) if matches!(error.code(), Some(Code::ObjectDamaged | Code::ObjectNotFound)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(intact)
     }
 
     fn plan(&self, direction: Direction) -> Plan {
         let terms = self.own.mirrors.0.terms.of_copy(self.own.copy());
         let horizon = self.own.pairing.is_repository.then(|| terms.map(|terms| terms.trash_horizon).unwrap_or_default());
-        Plan::of(&self.state, &self.other, direction, horizon)
+        Plan::of(&self.listing, &self.other, direction, horizon)
     }
 
     async fn add(&mut self, plan: &Plan) -> Result<(), ClientError> {
         let (store, copy) = (self.own.store().clone(), self.own.copy());
         let added = plan.fetches().count();
-        if added > 0 && (self.state.intact.len() + self.state.damaged.len() + added) as u64 > OBJECTS_MAX {
+        if added > 0 && (self.listing.intact.len() + self.listing.damaged.len() + added) as u64 > OBJECTS_MAX {
             let detail = format!("{copy} would have more than {OBJECTS_MAX} objects, including its trash");
             return Err(Code::TooManyObjects.because(detail).into());
         }
         self.remove_useless_parts(plan.fetches()).await?;
         for stage in &plan.additions {
             for renames in stage.revivals.chunks(store.batching().objects).map(<[_]>::to_vec) {
-                self.own.change(move |store, folder| Ok(store.rename_objects(copy, folder, &renames)?)).await?;
+                self.own.change(move |copy| Ok(copy.rename(renames)?)).await?;
             }
             store.record_lost(copy, self.own.link.fence, stage.lost.clone()).await?;
             let arrived = self.fetch(&stage.fetches).await?.len();
@@ -166,8 +191,8 @@ impl Pull {
         if files.is_empty() {
             return Ok(());
         }
-        let remove = move |_: &ArchiveStore, folder: Box<dyn Folder>| {
-            Ok(files.iter().try_for_each(|file| if_found(folder.remove(file)).map(drop))?)
+        let remove = move |copy: &mut LockedCopy<'_>| {
+            Ok(files.iter().try_for_each(|file| if_found(copy.folder.remove(file)).map(drop))?)
         };
         self.own.store().in_copy(self.own.copy(), remove).await
     }
@@ -180,19 +205,17 @@ impl Pull {
         }
         // The additions can have restored damaged objects from the trash.
         let damaged = self.own.store().damaged_names(self.own.copy());
-        let own_damage = damaged.iter().chain(&self.state.unreadable);
+        let own_damage = damaged.iter().chain(&self.listing.unreadable);
         let is_damaged_at_source = |name| {
             self.other.unreadable.binary_search(name).is_ok()
                 || self.other.damaged.binary_search_by(|it| it.name.cmp(name)).is_ok()
         };
         let lacks_objects = plan.additions.iter().any(|stage| !stage.lost.is_empty())
             || own_damage.filter(|name| Stored::is_lasting(name)).any(is_damaged_at_source);
-        let (copy, now) = (self.own.copy(), self.own.now());
-        let is_locked = move |catalogue: &Catalogue| {
-            catalogue.of_kind(ObjectKind::Locks).any(|(lock, _)| now.since_ms(lock.arrived) < LOCK_MS)
-        };
-        let is_locked =
-            self.own.change(move |store, folder| Ok(store.with_catalogue(copy, folder, |catalogue, _| is_locked(catalogue))?));
+        let now = self.own.mirrors.now();
+        let is_locked = self.own.change(move |copy| {
+            Ok(copy.catalogue().of_kind(ObjectKind::Locks).any(|(lock, _)| now.since_ms(lock.arrived) < LOCK_MS))
+        });
         Ok(self.own.pairing.defers_deletions || lacks_objects || is_locked.await?)
     }
 
@@ -208,27 +231,23 @@ impl Pull {
                     Deletion::Trash(stored, time) => trashed.push((stored, time)),
                 }
             }
-            let (now, terms) = (self.own.now(), self.own.mirrors.0.terms.of_copy(copy));
+            let (now, terms) = (self.own.mirrors.now(), self.own.mirrors.0.terms.of_copy(copy));
             let last_deletion = terms.map(|terms| terms.last_deletion).unwrap_or_default();
-            let delete = move |store: &ArchiveStore, folder: &dyn Folder| {
+            let delete = move |copy: &mut LockedCopy<'_>| {
                 for name in forgotten {
-                    if if_found(folder.open_file(&file_name(OBJECT, &name)))?.is_none() {
+                    if copy.stored_bytes(&name)?.is_none() {
                         removed.push(name);
                     }
                 }
-                if !removed.is_empty() {
-                    store.remove_objects(copy, folder, &removed)?;
-                }
+                copy.remove(removed)?;
                 if !trashed.is_empty() {
-                    let renames: Vec<_> = store.with_catalogue(copy, folder, |catalogue, _| {
-                        let own_time = catalogue.next_time(now, last_deletion);
-                        let rename = |(stored, time): (Stored, Option<_>)| {
-                            (stored.name(), catalogue.in_trash(stored, time.unwrap_or(own_time)).name())
-                        };
-                        trashed.into_iter().map(rename).collect()
-                    })?;
-                    store.rename_objects(copy, folder, &renames)?;
-                    store.note_usage(copy);
+                    let catalogue = copy.catalogue();
+                    let own_time = catalogue.next_time(now, last_deletion);
+                    let rename = |(stored, time): (Stored, Option<_>)| {
+                        (stored.name(), catalogue.in_trash(stored, time.unwrap_or(own_time)).name())
+                    };
+                    copy.rename(trashed.into_iter().map(rename).collect())?;
+                    copy.store.note_usage(copy.id);
                 }
                 bursar_net::point!("mirror.objects.deleted");
                 Ok(())
@@ -240,13 +259,9 @@ impl Pull {
 }
 
 impl Linked {
-    fn now(&self) -> Timestamp {
-        Timestamp(self.mirrors.0.clock.now_unix_ms())
-    }
-
     /// Locks are not mirrored, so nothing can repair one. A newer one can still protect a prune, whose client then deletes it.
     async fn remove_stale_damaged_locks(&self) -> Result<(), ArchiveRefusal> {
-        let (copy, now) = (self.copy(), self.now());
+        let (copy, now) = (self.copy(), self.mirrors.now());
         let is_stale_lock = |stored: Stored| stored.kind() == ObjectKind::Locks && now.since_ms(stored.arrived) >= LOCK_MS;
         let mut locks = Vec::from_iter(self.store().damaged_names(copy));
         locks.retain(|name| self.pairing.is_repository && Stored::parse(name).is_some_and(is_stale_lock));
@@ -254,12 +269,12 @@ impl Linked {
             return Ok(());
         }
         let (fence, marker) = (self.link.fence, Stored::MERGE_MARKER.name());
-        self.change(move |store, folder| {
-            if locks.contains(&marker) && store.with_catalogue(copy, folder, |catalogue, _| catalogue.has_locks())? {
-                store.put_merge_marker(copy, folder, fence)?;
+        self.change(move |copy| {
+            if locks.contains(&marker) && copy.catalogue().has_locks() {
+                copy.put_merge_marker(fence)?;
                 locks.retain(|name| *name != marker);
             }
-            Ok(store.remove_objects(copy, folder, &locks)?)
+            Ok(copy.remove(locks)?)
         })
         .await
     }
@@ -267,13 +282,13 @@ impl Linked {
     /// Runs a job with the lock of the copy, if its link still allows changes.
     async fn change<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&ArchiveStore, &dyn Folder) -> Result<T, StoreError> + Send + 'static,
+        work: impl FnOnce(&mut LockedCopy<'_>) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, ArchiveRefusal> {
         let own = self.clone();
         self.store()
-            .in_copy(self.copy(), move |store, folder| {
+            .in_copy(self.copy(), move |copy| {
                 own.check_may_write()?;
-                work(store, &*folder)
+                work(copy)
             })
             .await
     }

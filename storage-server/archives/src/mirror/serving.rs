@@ -14,7 +14,7 @@ use crate::{
     channel::{Channel, Frame, Sender, malformed},
     copy::{Outgoing, Piece},
     service::End,
-    store::{CopyState, lock},
+    store::{CopyListing, lock},
 };
 
 /// Between two requests of a pull, its server can sync a gigabyte or rename all objects.
@@ -33,7 +33,7 @@ impl Mirrors {
             let own = sender.during(self.authorize(peer, from, to, &operation)).await??;
             match operation {
                 MirrorOperation::List => {
-                    let CopyState { intact, damaged, unreadable, removals } = sender.during(own.state()).await??;
+                    let CopyListing { intact, damaged, unreadable, removals } = sender.during(own.listing()).await??;
                     for listing in
                         [Listing { objects: intact.clone(), ..Listing::default() }, Listing { objects: damaged, unreadable }]
                     {
@@ -93,7 +93,7 @@ impl Mirrors {
 
     /// Each trash has its own delay, so two copies with different digests can be in sync. Only a plan can tell.
     async fn is_caught_up(&self, own: Linked, digest: Hash) -> Result<bool, ArchiveRefusal> {
-        if plan::digest(&own.state().await?) == digest {
+        if plan::digest(&own.listing().await?) == digest {
             return Ok(true);
         }
         if !own.pairing.is_repository {

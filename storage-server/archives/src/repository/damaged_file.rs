@@ -2,8 +2,8 @@
 
 use bursar_protocol::{ObjectKey, ObjectName};
 
-use super::Stored;
 use crate::object::{FILE_MISSING, FILE_UNREADABLE};
+use crate::state::Stored;
 
 #[doc(hidden)]
 #[derive(Clone, Copy)]

@@ -6,12 +6,12 @@ use bursar_domain::Timestamp;
 use bursar_net::Folder;
 use bursar_protocol::{ObjectInfo, ObjectKey, ObjectKind, ObjectName};
 
-use super::Stored;
 use crate::{
     CHUNK_BYTES,
-    inventory::{Entry, InventoryFile},
+    inventory::InventoryFile,
     layout::{INVENTORY, OBJECT, object_names},
     object::{ObjectReader, is_damage},
+    state::{Entry, Stored},
 };
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -38,8 +38,8 @@ pub enum ExportError {
 pub fn export(copy: &dyn Folder, at: Option<Timestamp>, out: &dyn Folder) -> Result<Exported, ExportError> {
     let mut names = object_names(copy, OBJECT).map_err(ExportError::Read)?;
     // It names the objects whose files have vanished.
-    let inventory = InventoryFile { folder: copy, name: INVENTORY }.read().ok().flatten().unwrap_or_default().inventory;
-    names.extend(inventory.objects.keys().cloned());
+    let state = InventoryFile { folder: copy, name: INVENTORY }.read().ok().flatten().unwrap_or_default().state;
+    names.extend(state.objects().map(|(name, _)| name));
     let mut objects = BTreeMap::new();
     for stored in
         names.iter().filter_map(Stored::parse).filter(|stored| stored.is_visible(at) && stored.kind() != ObjectKind::Locks)
@@ -59,7 +59,7 @@ pub fn export(copy: &dyn Folder, at: Option<Timestamp>, out: &dyn Folder) -> Res
         let (folder, file) = place_of(key, out).map_err(ExportError::Write)?;
         let folder = folder.as_deref().unwrap_or(out);
         let name = stored.name();
-        match copy_object(copy, &name, inventory.objects.get(&name).copied(), folder, &file) {
+        match copy_object(copy, &name, state.get(&name), folder, &file) {
             Ok(bytes) => (exported.objects, exported.bytes) = (exported.objects + 1, exported.bytes + bytes),
             Err(ExportError::Read(error)) if is_damage(&error) || error.kind() == io::ErrorKind::NotFound => {
                 let _absent_if_it_fails = folder.remove(&file);

@@ -16,7 +16,7 @@
 use bursar_domain::{Timestamp, repository::Loss};
 use bursar_protocol::ObjectKind;
 
-use super::{Catalogue, Stored};
+use crate::state::{Catalogue, Stored};
 
 #[derive(Clone, Default)]
 pub(crate) struct RepairTracker {
@@ -97,6 +97,7 @@ mod tests {
     use bursar_protocol::ObjectKey;
 
     use super::*;
+    use crate::state::Entry;
     use ObjectKind::{Data, Index, Locks, Snapshots};
 
     const LOST_PACK: Loss = Loss { until: Timestamp(1), needs_index_repair: true };
@@ -112,7 +113,7 @@ mod tests {
             self.catalogue.latest = self.catalogue.latest.plus_ms(10);
             let arrived = self.catalogue.latest;
             let stored = Stored { key: ObjectKey { kind, id: Hash::of(&arrived.0.to_be_bytes()) }, arrived, deleted: None };
-            self.catalogue.objects.insert(stored, 1);
+            self.catalogue.set(stored, Some(Entry::without_hash(1)));
             self.tracker.stored(&self.catalogue, stored);
             stored
         }
@@ -123,7 +124,7 @@ mod tests {
 
         /// Returns whether the home reports a repair, which no backup has followed.
         fn delete(&mut self, stored: Stored) -> bool {
-            self.catalogue.objects.remove(&stored);
+            self.catalogue.set(stored, None);
             self.tracker.deleted(&self.catalogue, LOST_PACK, stored.kind()).is_some()
         }
 

@@ -17,14 +17,16 @@ use bursar_domain::{
     archive::{AccessSummary, CopyId, ObjectSummary},
     repository::{Access, ClientReport, Credential, Restriction, Terms},
 };
-use bursar_net::Folder;
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectKey, RepositoryOperation, RepositoryRequest};
 
 use super::{
-    Catalogue, Contents, Repositories,
-    runs::{Fence, Finding, Runs},
+    Contents, Repositories,
+    runs::{Fence, Finding},
 };
-use crate::{ArchiveStore, HostedStorePoint, store::StoreError};
+use crate::{
+    ArchiveStore, HostedStorePoint,
+    store::{LockedCopy, StoreError},
+};
 pub(super) use writes::Write;
 
 /// The first step of a request.
@@ -109,11 +111,11 @@ impl Gate {
     /// Runs a job with the lock of the copy, if that is the home and accepts the credential.
     async fn enter<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&Self, &dyn Folder, Pass) -> Result<T, StoreError> + Send + 'static,
+        work: impl FnOnce(&Self, &mut LockedCopy<'_>, Pass) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, ArchiveRefusal> {
         let gate = self.clone();
         self.store().note_client();
-        self.store().in_copy(self.copy, move |_, folder| work(&gate, &*folder, gate.check()?)).await
+        self.store().in_copy(self.copy, move |copy| work(&gate, copy, gate.check()?)).await
     }
 
     fn check(&self) -> Result<Pass, ArchiveRefusal> {
@@ -146,9 +148,10 @@ impl Gate {
     }
 
     /// `None` if the credential has no restriction.
-    fn fence<'p>(&self, pass: &'p Pass, catalogue: &Catalogue, runs: &Runs) -> Option<Fence<'p>> {
+    fn fence<'p>(&self, pass: &'p Pass, copy: &LockedCopy<'_>) -> Option<Fence<'p>> {
         let restriction = pass.credential.restriction?;
-        Some(Fence { restriction, earlier_locks: &pass.terms.earlier_locks, is_locked: runs.is_locked(catalogue, self.now()) })
+        let is_locked = copy.session.runs.is_locked(copy.catalogue(), self.now());
+        Some(Fence { restriction, earlier_locks: &pass.terms.earlier_locks, is_locked })
     }
 
     fn record_access(&self, pass: &Pass, read: Option<ObjectKey>, deleted: Option<ObjectKey>) {

@@ -7,7 +7,8 @@
 use bursar_domain::{repository::LOCKS_MAX, store_point::Quota, wording};
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, OBJECT_BYTES_MAX, OBJECTS_MAX, ObjectKind};
 
-use super::{Catalogue, recent_puts::RecentPuts, runs::Runs};
+use super::{recent_puts::RecentPuts, runs::Runs};
+use crate::state::Catalogue;
 
 const LOCK_BYTES_MAX: u64 = 64 << 10;
 /// The room for an index, and for the packs that a prune reads from its cache, as a fraction of the quota.
@@ -20,14 +21,12 @@ const UNFINISHED_FACTOR: u64 = 8;
 const PRUNE: &str = "Run restic forget --prune --max-repack-size 0";
 
 /// What the clients of a repository have recently done. It is not stored.
-#[derive(Clone, Default)]
+#[derive(Default)]
 pub(crate) struct Session {
     /// The bytes of packs that were read with the right to delete, since the repository last had no lock.
     pub(super) read_bytes: u64,
     /// Whether an object was deleted since the last snapshot arrived.
     pub(super) has_deleted: bool,
-    /// Whether the home is taking objects back from its mirror.
-    pub(crate) is_merging: bool,
     /// See [`Usage::needed_quota`](bursar_domain::repository::Usage::needed_quota).
     pub(crate) needed_quota: Option<u64>,
     pub(super) recent_puts: RecentPuts,
@@ -64,7 +63,7 @@ impl Room {
             let too_many = || Code::TooManyObjects.because(format!("the repository has {LOCKS_MAX} locks. Run restic unlock"));
             return if locks < LOCKS_MAX { Ok(unlimited) } else { Err(too_many()) };
         }
-        let objects = catalogue.objects.len() as u64 - locks;
+        let objects = catalogue.len() as u64 - locks;
         // A prune that does not repack adds only indexes, so they get further room at each limit.
         let is_index = kind == ObjectKind::Index;
         if objects >= OBJECTS_MAX - if is_index { LOCKS_MAX / 2 } else { LOCKS_MAX } {
@@ -131,9 +130,8 @@ impl Room {
 /// The bytes that were there when the last snapshot was accepted.
 fn backed_up_bytes(catalogue: &Catalogue) -> u64 {
     let last_snapshot = catalogue.of_kind(ObjectKind::Snapshots).map(|(stored, _)| stored.arrived).max();
-    let objects =
-        catalogue.objects.iter().filter(|(stored, _)| stored.deleted.is_none() && Some(stored.arrived) <= last_snapshot);
-    objects.map(|(_, size)| size).sum()
+    let objects = catalogue.entries().filter(|(stored, _)| stored.deleted.is_none() && Some(stored.arrived) <= last_snapshot);
+    objects.map(|(_, entry)| entry.size).sum()
 }
 
 #[cfg(test)]
@@ -142,7 +140,7 @@ mod tests {
     use bursar_protocol::ObjectKey;
 
     use super::*;
-    use crate::repository::Stored;
+    use crate::state::{Entry, Stored};
 
     const QUOTA: u64 = 10 << 20;
 
@@ -152,7 +150,8 @@ mod tests {
 
     #[test]
     fn full_trash_leaves_room_for_the_index_of_a_prune() {
-        let catalogue = Catalogue { trash_bytes: TRASH_FACTOR * QUOTA + QUOTA / MARGIN_FRACTION, ..Catalogue::default() };
+        let mut catalogue = Catalogue::default();
+        catalogue.trash_bytes = TRASH_FACTOR * QUOTA + QUOTA / MARGIN_FRACTION;
         assert!(!fits(&catalogue, ObjectKind::Data, 1));
         assert!(fits(&catalogue, ObjectKind::Index, QUOTA / MARGIN_FRACTION));
         assert!(!fits(&catalogue, ObjectKind::Index, QUOTA / MARGIN_FRACTION + 1));
@@ -162,8 +161,9 @@ mod tests {
     fn limit_of_objects_leaves_room_for_indexes_and_locks() {
         let mut catalogue = Catalogue::default();
         let key = ObjectKey { kind: ObjectKind::Data, id: Hash::ZERO };
-        let packs = (0..OBJECTS_MAX - LOCKS_MAX).map(|time| (Stored { key, arrived: Timestamp(time), deleted: None }, 0));
-        catalogue.objects.extend(packs);
+        for time in 0..OBJECTS_MAX - LOCKS_MAX {
+            catalogue.set(Stored { key, arrived: Timestamp(time), deleted: None }, Some(Entry::without_hash(0)));
+        }
         assert!(!fits(&catalogue, ObjectKind::Data, 1));
         assert!(fits(&catalogue, ObjectKind::Index, 1) && fits(&catalogue, ObjectKind::Locks, 1));
     }

@@ -13,7 +13,7 @@ use bursar_domain::{
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectKey, ObjectKind};
 use tokio::time::Instant;
 
-use super::Catalogue;
+use crate::state::Catalogue;
 
 /// How long a client may take from its look at the locks to its own lock.
 const OPENING_TIMEOUT: Duration = Duration::from_secs(120);
@@ -187,7 +187,7 @@ mod tests {
     use tokio::time::advance;
 
     use super::*;
-    use crate::repository::Stored;
+    use crate::state::{Entry, Stored};
 
     const UNLOCKED: Fence<'_> = Fence { restriction: Restriction::NeedsLock, earlier_locks: &[], is_locked: false };
     const LOCKED: Fence<'_> = Fence { is_locked: true, ..UNLOCKED };
@@ -222,7 +222,7 @@ mod tests {
     fn stale_locks_and_those_of_readers_do_not_count() {
         let mut runs = Runs::default();
         let mut catalogue = Catalogue::default();
-        catalogue.objects.insert(Stored { key: lock(1), arrived: Timestamp(0), deleted: None }, 0);
+        catalogue.set(Stored { key: lock(1), arrived: Timestamp(0), deleted: None }, Some(Entry::without_hash(0)));
         assert!(runs.is_locked(&catalogue, Timestamp(STALE_AFTER_MS - 1)));
         assert!(!runs.is_locked(&catalogue, Timestamp(STALE_AFTER_MS)));
         runs.lock_stored(lock(1).id, false);

@@ -5,14 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bursar_domain::{Timestamp, archive::DAY_MS, repository::Usage};
 use bursar_protocol::ObjectKind;
 
-use super::{Catalogue, Stored};
-
-/// What the search for mass deletions has found so far.
-#[derive(Default)]
-pub(super) struct MassDeletions {
-    searched_until: Timestamp,
-    latest: Option<Timestamp>,
-}
+use crate::state::{Catalogue, MassDeletions, Stored};
 
 /// The bytes of packs that the deletions of a period have taken, and those that they have left.
 #[derive(Default)]
@@ -30,7 +23,7 @@ impl Balance {
 
 impl Catalogue {
     /// Deletions up to `accepted_until` do not count as mass deletions.
-    pub(crate) fn usage(&mut self, accepted_until: Timestamp, needed_quota: Option<u64>) -> Usage {
+    pub(crate) fn usage(&self, accepted_until: Timestamp, needed_quota: Option<u64>) -> Usage {
         let snapshots = || self.of_kind(ObjectKind::Snapshots).map(|(stored, _)| stored);
         let last_snapshot = snapshots().filter(|stored| stored.deleted.is_none()).map(|stored| stored.arrived).max();
         let previous = snapshots().map(|stored| Some(stored.arrived)).filter(|arrived| *arrived < last_snapshot).max().flatten();
@@ -42,7 +35,7 @@ impl Catalogue {
             trash_bytes: self.trash_bytes,
             snapshots: snapshots().filter(|stored| stored.deleted.is_none()).count() as u64,
             last_snapshot,
-            received_bytes: self.objects.iter().filter(|(stored, _)| is_received(stored)).map(|(_, size)| size).sum(),
+            received_bytes: self.entries().filter(|(stored, _)| is_received(stored)).map(|(_, entry)| entry.size).sum(),
             last_deletion: self.last_deletion(),
             mass_deletion: self.last_mass_deletion(accepted_until),
             needed_quota,
@@ -55,19 +48,21 @@ impl Catalogue {
     }
 
     /// Checks the end of each day's deletions. The times are on the disk, so a restart or a move hides nothing.
-    fn last_mass_deletion(&mut self, accepted_until: Timestamp) -> Option<Timestamp> {
+    fn last_mass_deletion(&self, accepted_until: Timestamp) -> Option<Timestamp> {
+        let MassDeletions { mut searched_until, mut latest } = self.mass_deletions.get();
         let mut ends: BTreeMap<u64, Timestamp> = BTreeMap::new();
-        let is_new = |deleted: &Timestamp| *deleted > accepted_until && *deleted >= self.mass_deletions.searched_until;
+        let is_new = |deleted: &Timestamp| *deleted > accepted_until && *deleted >= searched_until;
         for deleted in self.all().filter_map(|stored| stored.deleted).filter(is_new) {
             ends.entry(deleted.0 / DAY_MS).and_modify(|end| *end = deleted.max(*end)).or_insert(deleted);
         }
         for end in ends.into_values() {
             if self.is_mass_deletion(Timestamp(end.0.saturating_sub(DAY_MS)).max(accepted_until), end) {
-                self.mass_deletions.latest = Some(end);
+                latest = Some(end);
             }
-            self.mass_deletions.searched_until = end;
+            searched_until = end;
         }
-        self.mass_deletions.latest
+        self.mass_deletions.set(MassDeletions { searched_until, latest });
+        latest
     }
 
     /// Whether the deletions of a period have taken more data than they left, the snapshots of more days, or a key.
@@ -110,13 +105,14 @@ mod tests {
     use bursar_protocol::{ObjectKey, ObjectKind::*};
 
     use super::*;
+    use crate::state::Entry;
 
     /// Each object has a kind, a size, the day of its arrival and that of its deletion.
     fn has_mass_deletion(objects: &[(ObjectKind, u64, u64, Option<u64>)]) -> bool {
         let (mut catalogue, time) = (Catalogue::default(), |day| Timestamp(day * DAY_MS));
         for (number, &(kind, size, arrived, deleted)) in (0..).zip(objects) {
             let key = ObjectKey { kind, id: Hash([number; 32]) };
-            catalogue.objects.insert(Stored { key, arrived: time(arrived), deleted: deleted.map(time) }, size);
+            catalogue.set(Stored { key, arrived: time(arrived), deleted: deleted.map(time) }, Some(Entry::without_hash(size)));
         }
         catalogue.usage(Timestamp(0), None).mass_deletion.is_some()
     }
@@ -139,7 +135,7 @@ mod tests {
         let mut catalogue = Catalogue::default();
         for (number, kind, size, deleted) in [(1, Data, 100, Some(Timestamp(4))), (2, Snapshots, 1, None), (3, Data, 90, None)] {
             let key = ObjectKey { kind, id: Hash([number; 32]) };
-            catalogue.objects.insert(Stored { key, arrived: Timestamp(number.into()), deleted }, size);
+            catalogue.set(Stored { key, arrived: Timestamp(number.into()), deleted }, Some(Entry::without_hash(size)));
         }
         assert_eq!(catalogue.usage(Timestamp(0), None).mass_deletion, None);
     }

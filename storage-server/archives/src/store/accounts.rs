@@ -14,30 +14,27 @@ use bursar_net::Space;
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectName};
 use tokio::time::Instant;
 
-use super::{ArchiveStore, ChangedCopies, Priority, indexes::Indexes, inventories::Tails, unchecked::UncheckedReads};
-use crate::{
-    inventory::Entry,
-    repository::{Catalogue, Catalogues, Session},
-};
+use super::{ArchiveStore, ChangedCopies, Priority, inventories::Writer, states::States, unchecked::UncheckedReads};
+use crate::repository::Session;
 
-/// A complete copy. It changes only under the copy's lock.
-#[derive(Clone, Default)]
+/// What is known of a complete copy, also without its lock and its state.
+#[derive(Default)]
 pub(crate) struct Account {
     /// Includes the objects that are damaged or missing.
     pub(super) size: Size,
     pub(super) seal: Option<Generation>,
-    /// With their entries in the inventory, from the next audit on.
-    pub(super) damaged: BTreeMap<ObjectName, Option<Entry>>,
+    /// Each of them is in the state.
+    pub(super) damaged: BTreeSet<ObjectName>,
     /// Until when the reads of these damaged objects wait for a repair.
     pub(super) repair_deadlines: BTreeMap<ObjectName, Instant>,
-    pub(super) tails: Tails,
-    /// Whether an audit has run since the store point came online.
+    /// Whether an audit has run since the store point came online, and since the last failed change.
     pub(super) is_audited: bool,
-    pub(super) unaudited_changes: u64,
-    /// Deletions for which neither disk had room.
-    pub(super) unrecorded_deletions: BTreeSet<ObjectName>,
-    /// How often an object was replaced or deleted. A reader sees by it that its file may be outdated.
+    /// How often objects were replaced or deleted. A reader sees by it that its file may be outdated.
     pub(super) replacements: u64,
+    /// Whether the home is taking objects back from its mirror.
+    pub(super) is_merging: bool,
+    /// The holder of the lock borrows these two.
+    pub(super) writer: Writer,
     pub(super) session: Session,
 }
 
@@ -45,11 +42,11 @@ impl Account {
     /// Returns whether the object was damaged.
     pub(super) fn forget_damage(&mut self, name: &ObjectName) -> bool {
         self.repair_deadlines.remove(name);
-        self.damaged.remove(name).is_some()
+        self.damaged.remove(name)
     }
 
     pub(super) fn damage(&self) -> Option<Damage> {
-        self.damaged.keys().next().map(|first| Damage::Objects { count: self.damaged.len() as u64, first: first.to_string() })
+        self.damaged.first().map(|first| Damage::Objects { count: self.damaged.len() as u64, first: first.to_string() })
     }
 }
 
@@ -63,8 +60,7 @@ pub(crate) struct Accounts {
     pub(super) last_upload: u64,
     /// The temporary files of uploads that have ended without a commit.
     pub(super) abandoned: Vec<(CopyId, String)>,
-    pub(super) indexes: Indexes,
-    pub(super) catalogues: Catalogues,
+    pub(super) states: States,
     /// The repositories whose usage is to be reported.
     pub(super) changed_usage: BTreeSet<CopyId>,
     pub(super) changed_copies: ChangedCopies,
@@ -91,13 +87,9 @@ impl Accounts {
         self.copies.get(&copy)
     }
 
-    /// `None` if the catalogue is neither in memory nor `loaded`.
-    pub(super) fn repository(&mut self, copy: CopyId, loaded: Option<Catalogue>) -> Option<(&mut Catalogue, &mut Session)> {
-        let session = &mut self.copies.get_mut(&copy)?.session;
-        match loaded {
-            Some(loaded) => Some((self.catalogues.insert(copy, loaded), session)),
-            None => Some((self.catalogues.get(copy)?, session)),
-        }
+    /// Only [`change`](Self::change) reports a new size or new damage.
+    pub(super) fn get_mut(&mut self, copy: CopyId) -> Option<&mut Account> {
+        self.copies.get_mut(&copy)
     }
 
     pub(super) fn seal(&self, copy: CopyId) -> Option<Generation> {
@@ -129,11 +121,8 @@ impl Accounts {
         self.copies.values_mut().for_each(|account| account.is_audited = false);
     }
 
-    /// Stores the result of an audit.
-    pub(super) fn set(&mut self, copy: CopyId, account: Account) {
-        if self.copies.contains_key(&copy) {
-            return self.change(copy, |known| *known = account);
-        }
+    /// For a copy that has no account yet.
+    pub(super) fn add(&mut self, copy: CopyId, account: Account) {
         if self.missing.remove(&copy).is_some() || !account.damaged.is_empty() {
             self.changed_damage.insert(copy, account.damage());
         }
@@ -156,8 +145,7 @@ impl Accounts {
 
     pub(super) fn remove(&mut self, copy: CopyId) {
         self.stored_bytes -= self.copies.remove(&copy).map_or(0, |account| account.size.bytes);
-        self.indexes.remove(copy);
-        self.catalogues.remove(copy);
+        self.states.take(copy);
         self.incoming.remove(&copy);
         self.missing.remove(&copy);
         self.changed_sizes.remove(&copy);

@@ -1,158 +1,216 @@
-//! Compares the inventory of a copy with its files. All functions block, and need the lock of the copy.
+//! Compares the state of a copy with its files.
 //!
-//! An object is damaged if it has no file, no known hash, or the file of another object with its name. A file without an entry is
-//! added: a put records its object only after that is durable, and copies of former versions have no inventory. Only a stray
-//! copy of a repository's file is ignored.
+//! An *audit* reads the state from the inventory, and lists the directory. An object is damaged if it has no file, no known hash, or
+//! the file of another object with its name. A file without an entry is added: a put records its object only after that is durable,
+//! and copies of former versions have no inventory. Only a stray copy of a repository's file is ignored.
+//!
+//! Requests compare just the files that they use. A difference that is new starts an audit, because there are often more.
 
 use std::{collections::BTreeSet, io};
 
-use bursar_domain::archive::CopyId;
+use bursar_domain::archive::Generation;
 use bursar_net::Folder;
-use bursar_protocol::{ObjectInfo, ObjectName};
+use bursar_protocol::ObjectName;
 use tracing::warn;
 
 use super::{
-    Account, ArchiveStore,
-    indexes::{Key, index_of},
+    Account, LockedCopy,
     integrity::{remove_damage_record, write_damage_record},
-    inventories::{Found, Inventories},
+    inventories::{Found, Inventories, Tails},
 };
 use crate::{
-    inventory::{Change, Inventory},
+    inventory::text_of,
     layout::{DAMAGED, OBJECT, SEAL, object_names},
     object::read_entry,
-    repository::{Catalogue, Stored},
+    state::{Change, Entry, State, Stored},
 };
 
-/// An inventory file that has fallen behind is rewritten after one change for this many objects.
-const OBJECTS_PER_CATCH_UP: u64 = 64;
+/// What is known of a copy apart from its inventory.
+struct Markers {
+    seal: Option<Generation>,
+    damaged: BTreeSet<ObjectName>,
+}
 
-impl ArchiveStore {
-    /// Brings the account of a copy up to date, or creates it.
-    pub(super) fn audit(&self, copy: CopyId, folder: &dyn Folder) -> io::Result<Inventory> {
-        self.audit_suspects(copy, folder, Vec::new())
+/// How the names of the files differ from a state.
+struct Differences {
+    /// The files that have no entry, or one without a hash.
+    unknown: Vec<ObjectName>,
+    vanished: usize,
+}
+
+impl LockedCopy<'_> {
+    pub(crate) fn audit(&mut self) -> io::Result<()> {
+        self.audit_suspects(Vec::new())
+    }
+
+    /// Audits the copy if its directory or its inventory differs from the state. That check is much quicker than an audit.
+    pub(crate) fn compare_files(&mut self) -> io::Result<()> {
+        let files = object_names(&*self.folder, OBJECT)?;
+        let Differences { unknown, vanished } = Differences::of(&self.state, &files);
+        let known_vanished = self.damaged_names().iter().filter(|name| files.binary_search(name).is_err()).count();
+        if !unknown.is_empty() || vanished > known_vanished || !self.are_inventories_current() {
+            self.audit()?;
+        }
+        Ok(())
+    }
+
+    /// Like [`compare_files`](Self::compare_files), for a request that can do without it.
+    pub(crate) fn notice_vanished(&mut self) {
+        if let Err(error) = self.compare_files() {
+            warn!(copy = %self.id, %error, "cannot compare the files of a copy with its inventory");
+        }
+    }
+
+    /// Compares the header of one file with the state, and returns what it says. `None` if there is no file.
+    pub(super) fn examine(&mut self, name: &ObjectName) -> io::Result<Option<Entry>> {
+        let found = read_entry(&*self.folder, name)?;
+        self.compare(name, found).map(|()| found)
+    }
+
+    /// Like [`examine`](Self::examine), for a header that was just read.
+    pub(super) fn compare(&mut self, name: &ObjectName, found: Option<Entry>) -> io::Result<()> {
+        let expected = self.state.get(name);
+        if found == expected || self.is_stray(name) {
+            return Ok(());
+        }
+        let supplies_hash = self.lacks_hash(name) && found.is_some_and(|found| found.hash.is_some());
+        if self.is_damaged(name) && !supplies_hash {
+            return Ok(());
+        }
+        if expected.is_some() && found.is_some_and(|found| found.hash.is_none()) {
+            warn!(copy = %self.id, object = %name, error = "cannot read its header", "object is damaged");
+            self.mark_damaged(name);
+            return Ok(());
+        }
+        self.audit_suspects(vec![name.clone()])
+    }
+
+    /// Whether a file is a copy that a person or a tool has made of a repository's file.
+    pub(super) fn is_stray(&self, name: &ObjectName) -> bool {
+        Stored::is_derived(name) && self.state.get(name).is_none()
     }
 
     /// Also compares the headers of `suspects` with their entries.
-    pub(super) fn audit_suspects(
-        &self,
-        copy: CopyId,
-        folder: &dyn Folder,
-        mut suspects: Vec<ObjectName>,
-    ) -> io::Result<Inventory> {
-        let files: BTreeSet<ObjectName> = object_names(folder, OBJECT)?.into_iter().collect();
-        let inventories = Inventories::of(self, copy, Some(folder));
-        let Found { newest: mut inventory, outdated, tails } = inventories.read()?;
-        let mut account = match self.account(|accounts| accounts.get(copy).cloned()) {
+    pub(super) fn audit_suspects(&mut self, mut suspects: Vec<ObjectName>) -> io::Result<()> {
+        let folder = &*self.folder;
+        let files = object_names(folder, OBJECT)?;
+        let has_file = |name: &ObjectName| files.binary_search(name).is_ok();
+        let inventories = Inventories::of(self.store, self.id, Some(folder));
+        let Found { newest: mut state, outdated, mut tails } = inventories.read()?;
+        let known = self.store.account(|accounts| accounts.get(self.id).map(Markers::of));
+        if known.is_some() {
             // After a failed sync, a file can look complete although the disk does not have it.
-            Some(known) => Account { tails: [0, 1].map(|index| known.tails[index].and(tails[index])), ..known },
-            None => Account { tails, ..read_markers(folder)? },
-        };
+            tails = [0, 1].map(|index| self.writer.tails[index].and(tails[index]));
+        }
+        let Markers { seal, mut damaged } = known.map_or_else(|| Markers::read(folder), Ok)?;
         if let Some(outdated) = outdated {
-            let changed = inventory.objects.iter().filter(|(name, entry)| outdated.objects.get(name) != Some(entry));
-            suspects.extend(changed.map(|(name, _)| name.clone()));
+            suspects.extend(state.objects().filter(|(name, entry)| outdated.get(name) != Some(*entry)).map(|(name, _)| name));
         }
-        for name in suspects.into_iter().filter(|name| files.contains(name)) {
-            if read_entry(folder, &name)?
-                .zip(inventory.objects.get(&name))
-                .is_some_and(|(found, entry)| found.contradicts(*entry))
-            {
+        for name in suspects.into_iter().filter(has_file) {
+            if read_entry(folder, &name)?.zip(state.get(&name)).is_some_and(|(found, entry)| found.contradicts(entry)) {
                 write_damage_record(folder, &name);
-                account.damaged.insert(name, None);
+                damaged.insert(name);
             }
         }
 
-        let mut changes = unknown_objects(folder, &inventory, &files)?;
-        changes.extend(account.unrecorded_deletions.iter().filter(|name| !files.contains(name)).cloned().map(Change::Delete));
-        // A killed process may have left names unsynced. If they cannot be synced, they are counted but not recorded.
-        if !changes.is_empty() && folder.sync().is_ok() {
-            changes.drain(..).for_each(|change| inventory.apply(change));
-            account.tails = [None; 2];
+        let Differences { unknown, vanished } = Differences::of(&state, &files);
+        let mut changes = entries_from_headers(folder, &state, &unknown)?;
+        changes.extend(self.writer.unrecorded_deletions.iter().filter(|name| !has_file(name)).cloned().map(Change::Delete));
+        let saved = save(&inventories, folder, &mut state, &changes, tails);
+        if saved.is_complete {
+            self.writer.unrecorded_deletions.clear();
         }
-        account.tails = inventories.catch_up(|| inventory.text(), account.tails);
-        if changes.is_empty() && account.tails.iter().any(Option::is_some) {
-            account.unrecorded_deletions.clear();
-        }
-        changes.into_iter().for_each(|change| inventory.apply(change));
+        self.writer.tails = saved.tails;
+        self.writer.has_unsaved_findings = !saved.is_complete && !changes.is_empty();
+        self.writer.unaudited_changes = 0;
 
-        let damaged = inventory.objects.iter().filter(|(name, entry)| entry.hash.is_none() || !files.contains(name));
-        account.damaged.extend(damaged.map(|(name, _)| (name.clone(), None)));
-        account.damaged.iter_mut().for_each(|(name, entry)| *entry = inventory.objects.get(name).copied());
-        account.damaged.extract_if(.., |_, entry| entry.is_none()).for_each(|(name, _)| remove_damage_record(folder, &name));
-        let (size, seal, index) = (inventory.size(), account.seal.max(inventory.seal), index_of(&inventory));
-        let catalogue = self.account(|accounts| accounts.catalogues.contains(copy)).then(|| Catalogue::of(&inventory));
-        self.account(|accounts| {
-            catalogue.into_iter().for_each(|catalogue| _ = accounts.catalogues.insert(copy, catalogue));
-            accounts.set(copy, Account { size, seal, unaudited_changes: 0, is_audited: true, ..account });
-            accounts.indexes.insert(copy, index);
+        damaged.extend(unknown.into_iter().filter(|name| state.get(name).is_some_and(|entry| entry.hash.is_none())));
+        if vanished > 0 {
+            damaged.extend(state.objects().map(|(name, _)| name).filter(|name| !has_file(name)));
+        }
+        damaged.extract_if(.., |name| state.get(name).is_none()).for_each(|name| remove_damage_record(folder, &name));
+        let markers = Markers { seal: seal.max(state.seal), damaged };
+        self.state = state;
+        self.is_state_current = true;
+        self.publish_audit(markers);
+        Ok(())
+    }
+
+    fn publish_audit(&self, Markers { seal, damaged }: Markers) {
+        let size = self.state.size();
+        self.store.account(|accounts| {
+            if accounts.get(self.id).is_none() {
+                return accounts.add(self.id, Account { size, seal, damaged, is_audited: true, ..Account::default() });
+            }
+            accounts.change(self.id, |account| {
+                account.repair_deadlines.retain(|name, _| damaged.contains(name));
+                account.size = size;
+                account.seal = seal;
+                account.damaged = damaged;
+                account.is_audited = true;
+            });
         });
-        Ok(inventory)
+    }
+}
+
+impl Markers {
+    fn of(account: &Account) -> Self {
+        Self { seal: account.seal, damaged: account.damaged.clone() }
     }
 
-    /// Whether the inventory has other contents under the name of a file. The object is then damaged.
-    pub(super) fn check_is_another_object(&self, copy: CopyId, folder: &dyn Folder, found: &ObjectInfo) -> io::Result<bool> {
-        let key = Key::of(found);
-        if self.account(|accounts| accounts.indexes.get(copy).is_some_and(|index| index.contains(&key))) {
-            return Ok(false);
-        }
-        if !self.is_another_object(copy, found) {
-            self.audit_suspects(copy, folder, vec![found.name.clone()])?;
-        }
-        Ok(self.is_another_object(copy, found))
+    /// The seal and the damage that former processes have recorded.
+    fn read(folder: &dyn Folder) -> io::Result<Self> {
+        let seal = folder.names(SEAL)?.iter().filter_map(|name| name.strip_prefix(SEAL)?.parse().ok()).max();
+        Ok(Self { seal, damaged: object_names(folder, DAMAGED)?.into_iter().collect() })
     }
+}
 
-    /// Audits a repository if an object has lost its file. That check is much quicker than an audit.
-    pub(crate) fn notice_vanished(&self, copy: CopyId, folder: &dyn Folder) {
-        let check = || {
-            let files: BTreeSet<Stored> = object_names(folder, OBJECT)?.iter().filter_map(Stored::parse).collect();
-            let without_file = |catalogue: &Catalogue| catalogue.all().filter(|stored| !files.contains(stored)).collect();
-            let vanished: Vec<Stored> = self.with_catalogue(copy, folder, |catalogue, _| without_file(catalogue))?;
-            if vanished.iter().any(|stored| !self.is_damaged(copy, &stored.name())) {
-                self.audit(copy, folder)?;
+impl Differences {
+    fn of(state: &State, files: &[ObjectName]) -> Self {
+        let mut differences = Self { unknown: Vec::new(), vanished: state.len() };
+        for name in files {
+            let entry = state.get(name);
+            differences.vanished -= usize::from(entry.is_some());
+            if entry.map_or_else(|| !Stored::is_derived(name), |entry| entry.hash.is_none()) {
+                differences.unknown.push(name.clone());
             }
-            io::Result::Ok(())
-        };
-        if let Err(error) = check() {
-            warn!(%copy, %error, "cannot compare the files of a copy with its inventory");
         }
+        differences
     }
+}
 
-    /// Keeps the inventory files of a copy current and compact. If it fails, the next change retries.
-    pub(super) fn audit_if_due(&self, copy: CopyId, folder: &dyn Folder) {
-        let is_due = |account: &Account| {
-            let ([own, duplicate], objects) = (account.tails, account.size.objects);
-            let is_behind = own.is_none() || (duplicate.is_none() && self.0.open_duplicates.is_some());
-            let changes_max = if is_behind { objects / OBJECTS_PER_CATCH_UP } else { Inventory::compaction_threshold(objects) };
-            account.unaudited_changes > changes_max || !account.unrecorded_deletions.is_empty()
-        };
-        if self.account(|accounts| accounts.get(copy).is_some_and(is_due))
-            && let Err(error) = self.audit(copy, folder)
+fn entries_from_headers(folder: &dyn Folder, state: &State, names: &[ObjectName]) -> io::Result<Vec<Change>> {
+    let mut changes = Vec::new();
+    for name in names {
+        if let Some(found) = read_entry(folder, name)?
+            && (found.hash.is_some() || state.get(name).is_none())
         {
-            warn!(%copy, %error, "cannot rewrite an inventory");
+            changes.push(Change::Put(name.clone(), found));
         }
     }
+    Ok(changes)
 }
 
-/// The seal and the damage that former processes have recorded.
-fn read_markers(folder: &dyn Folder) -> io::Result<Account> {
-    let seal = folder.names(SEAL)?.iter().filter_map(|name| name.strip_prefix(SEAL)?.parse().ok()).max();
-    let damaged = object_names(folder, DAMAGED)?.into_iter().map(|name| (name, None)).collect();
-    Ok(Account { seal, damaged, ..Account::default() })
+struct Saved {
+    tails: Tails,
+    /// Whether one of the files has all changes.
+    is_complete: bool,
 }
 
-/// Whether a file is a copy that a person or a tool has made of a repository's file.
-pub(super) fn is_stray(inventory: &Inventory, name: &ObjectName) -> bool {
-    Stored::is_derived(name) && !inventory.objects.contains_key(name)
-}
-
-fn unknown_objects(folder: &dyn Folder, inventory: &Inventory, files: &BTreeSet<ObjectName>) -> io::Result<Vec<Change>> {
-    let mut added = Vec::new();
-    for name in files {
-        let known = inventory.objects.get(name);
-        if known.is_none_or(|entry| entry.hash.is_none()) && !is_stray(inventory, name) {
-            let found = read_entry(folder, name)?.filter(|found| known.is_none() || found.hash.is_some());
-            added.extend(found.map(|entry| Change::Put(name.clone(), entry)));
-        }
+/// Applies what an audit has found, and rewrites the inventory files that are behind.
+fn save(inventories: &Inventories<'_>, folder: &dyn Folder, state: &mut State, changes: &[Change], mut tails: Tails) -> Saved {
+    // A killed process may have left names unsynced. If they cannot be synced, they are served but not recorded.
+    let may_record = changes.is_empty() || folder.sync().is_ok();
+    if may_record && !changes.is_empty() {
+        changes.iter().for_each(|change| state.apply(change));
+        tails = [None; 2];
     }
-    Ok(added)
+    let tails = inventories.catch_up(|| text_of(state), tails);
+    if !may_record {
+        // Removals are confirmed by their versions, so the state must keep that of the files.
+        let version = state.version;
+        changes.iter().for_each(|change| state.apply(change));
+        state.version = version;
+    }
+    Saved { tails, is_complete: may_record && tails.iter().any(Option::is_some) }
 }

@@ -7,17 +7,17 @@ use std::{
 
 use bursar_domain::archive::{CopyId, Damage};
 use bursar_net::Folder;
-use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Listing, ObjectInfo, ObjectName};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectInfo, ObjectName};
 use bytes::Bytes;
 use tracing::warn;
 
-use super::{Account, ArchiveStore, StoreError};
+use super::{Account, ArchiveStore, LockedCopy, StoreError};
 use crate::{
     CHUNK_BYTES,
-    inventory::Entry,
-    layout::{DAMAGED, OBJECT, file_name, if_found},
-    object::{FILE_MISSING, ObjectReader, damage, is_damage, read_entry, stored_bytes},
+    layout::{DAMAGED, file_name, if_found},
+    object::{FILE_MISSING, ObjectReader, damage, is_damage},
     pacer::{BLOCK_BYTES, Pacer},
+    state::{Entry, Stored},
 };
 
 /// How often a damaged object is read while other objects are replaced, before the damage is recorded all the same.
@@ -48,7 +48,7 @@ impl ArchiveStore {
     }
 
     pub(crate) async fn audit_damage(&self, copy: CopyId) -> Result<Option<Damage>, ArchiveRefusal> {
-        self.in_copy(copy, move |store, folder| Ok(store.audit(copy, &*folder).map(|_| store.damage_of(copy))?)).await
+        self.in_copy(copy, |copy| Ok(copy.audit().map(|()| copy.store.damage_of(copy.id))?)).await
     }
 
     fn damage_of(&self, copy: CopyId) -> Option<Damage> {
@@ -60,31 +60,19 @@ impl ArchiveStore {
         self.account(|accounts| accounts.damage())
     }
 
-    /// The entries of the objects that are known to be damaged. Those that a move must not leave behind are listed as unreadable:
-    /// without a hash, no repair could follow, and a file with other contents may be their only copy.
-    pub(crate) async fn list_damaged(&self, copy: CopyId) -> Result<Listing, ArchiveRefusal> {
-        self.in_copy(copy, move |store, folder| {
-            let mut listing = Listing::default();
-            if store.damage_of(copy).is_none() {
-                return Ok(listing);
-            }
-            let inventory = store.audit(copy, &*folder)?;
-            for (name, entry) in inventory.objects.into_iter().filter(|(name, _)| store.is_damaged(copy, name)) {
-                let has_other_contents = read_entry(&*folder, &name)?.is_some_and(|found| found.contradicts(entry));
-                match entry.hash.filter(|_| !has_other_contents) {
-                    Some(hash) => listing.objects.push(ObjectInfo { name, size: entry.size, hash }),
-                    None => listing.unreadable.push(name),
-                }
-            }
-            Ok(listing)
-        })
-        .await
+    /// Like [`known_damage`](Self::known_damage), for one copy.
+    pub fn has_damage(&self, copy: CopyId) -> bool {
+        self.account(|accounts| accounts.has_damage(copy))
+    }
+
+    pub(crate) fn damaged_names(&self, copy: CopyId) -> BTreeSet<ObjectName> {
+        self.account(|accounts| accounts.get(copy).map(|account| account.damaged.clone()).unwrap_or_default())
     }
 
     /// Checks these objects, as far as the device has not deleted them. Fails if the copy has any damage. Without names, it audits
     /// the copy.
     pub(crate) async fn read_back(&self, copy: CopyId, names: Vec<ObjectName>) -> Result<(), ArchiveRefusal> {
-        let names = self.in_copy(copy, move |store, folder| Ok(store.current_names(copy, &*folder, names)?)).await?;
+        let names = self.in_copy(copy, |copy| Ok(Vec::from_iter(names.into_iter().map(|name| copy.current_name(name))))).await?;
         if self.damage_of(copy).is_none() && (names.is_empty() || !self.verify_all(copy, names).await?) {
             self.audit_damage(copy).await?;
         }
@@ -94,10 +82,10 @@ impl ArchiveStore {
             );
         }
         // A killed process may have left a repair unsynced.
-        self.in_copy(copy, |_, folder| Ok(folder.sync()?)).await
+        self.in_copy(copy, |copy| Ok(copy.folder.sync()?)).await
     }
 
-    /// Records the damaged objects, and returns whether all have a file. Only an audit tells deleted objects from vanished ones.
+    /// Records the damaged objects, and returns whether all have a file.
     async fn verify_all(&self, copy: CopyId, names: Vec<ObjectName>) -> Result<bool, ArchiveRefusal> {
         let mut are_present = true;
         for name in names {
@@ -143,45 +131,15 @@ impl ArchiveStore {
         Ok(damaged)
     }
 
-    /// Whether the inventory is known to have other contents under the name of this file.
-    pub(super) fn is_another_object(&self, copy: CopyId, found: &ObjectInfo) -> bool {
-        self.entry_of_damaged(copy, &found.name).is_some_and(|entry| entry.contradicts(Entry::from(found)))
-    }
-
-    /// Returns the entry that the file of an object has, and records damage if its header is invalid or that of another object.
-    /// It blocks, and needs the lock of the copy.
-    pub(super) fn check_header(&self, copy: CopyId, folder: &dyn Folder, name: &ObjectName) -> io::Result<Option<Entry>> {
-        let Some(found) = read_entry(folder, name)? else { return Ok(None) };
-        if let Some(hash) = found.hash {
-            self.check_is_another_object(copy, folder, &ObjectInfo { name: name.clone(), size: found.size, hash })?;
-        } else if !self.is_damaged(copy, name) {
-            warn!(%copy, object = %name, error = "cannot read its header", "object is damaged");
-            self.mark_damaged(copy, folder, name.clone());
-        }
-        Ok(Some(found))
-    }
-
-    pub(super) fn entry_of_damaged(&self, copy: CopyId, name: &ObjectName) -> Option<Entry> {
-        self.account(|accounts| *accounts.get(copy)?.damaged.get(name)?)
-    }
-
     pub(crate) fn is_damaged(&self, copy: CopyId, name: &ObjectName) -> bool {
-        self.account(|accounts| accounts.get(copy).is_some_and(|account| account.damaged.contains_key(name)))
-    }
-
-    /// The entry of an object that has no file. `None` unless it has vanished. It blocks, and needs the lock of the copy.
-    pub(super) fn vanished(&self, copy: CopyId, folder: &dyn Folder, name: &ObjectName) -> io::Result<Option<Entry>> {
-        if self.entry_of_damaged(copy, name).is_none() {
-            self.audit(copy, folder)?;
-        }
-        Ok(self.entry_of_damaged(copy, name))
+        self.account(|accounts| accounts.get(copy).is_some_and(|account| account.damaged.contains(name)))
     }
 
     async fn explain_absence(&self, copy: CopyId, name: &ObjectName) -> ArchiveRefusal {
         let absent = name.clone();
-        match self.in_copy(copy, move |store, folder| Ok(store.vanished(copy, &*folder, &absent)?)).await {
-            Ok(Some(_)) => Code::ObjectDamaged.because(format!("object {name} is damaged: {FILE_MISSING}")),
-            Ok(None) => not_found(name),
+        match self.in_copy(copy, move |copy| Ok(copy.examine(&absent).map(|_| copy.is_damaged(&absent))?)).await {
+            Ok(true) => Code::ObjectDamaged.because(format!("object {name} is damaged: {FILE_MISSING}")),
+            Ok(false) => not_found(name),
             Err(refusal) => refusal,
         }
     }
@@ -262,28 +220,7 @@ impl ArchiveStore {
         open: fn(&dyn Folder, &ObjectName) -> io::Result<ObjectReader>,
     ) -> Result<(io::Result<ObjectReader>, u64), ArchiveRefusal> {
         let name = name.clone();
-        self.in_copy(copy, move |store, folder| Ok((store.open_checked(copy, &*folder, &name, open)?, store.replacements(copy))))
-            .await
-    }
-
-    /// The inner error is that of the object. It blocks, and needs the lock of the copy.
-    pub(crate) fn open_checked(
-        &self,
-        copy: CopyId,
-        folder: &dyn Folder,
-        name: &ObjectName,
-        open: fn(&dyn Folder, &ObjectName) -> io::Result<ObjectReader>,
-    ) -> io::Result<io::Result<ObjectReader>> {
-        Ok(match open(folder, name) {
-            Ok(reader) if self.check_is_another_object(copy, folder, &reader.info)? => {
-                Err(damage("its file has other contents than were stored"))
-            }
-            opened => opened,
-        })
-    }
-
-    fn replacements(&self, copy: CopyId) -> u64 {
-        self.account(|accounts| accounts.get(copy).map_or(0, |account| account.replacements))
+        self.in_copy(copy, move |copy| Ok((copy.open_checked(&name, open)?, copy.replacements()))).await
     }
 
     async fn verify_at(&self, copy: CopyId, name: &ObjectName, pacer: &mut Pacer) -> Result<ObjectInfo, ArchiveRefusal> {
@@ -312,20 +249,20 @@ impl ArchiveStore {
     /// Returns `false` if the object is gone, or if there were more than `replacements`.
     async fn record_damage(&self, copy: CopyId, name: &ObjectName, replacements: Option<u64>) -> Result<bool, ArchiveRefusal> {
         let name = name.clone();
-        self.in_copy(copy, move |store, folder| {
-            let is_outdated = replacements.is_some_and(|count| count != store.replacements(copy));
-            if is_outdated || stored_bytes(&*folder, &file_name(OBJECT, &name))?.is_none() {
+        self.in_copy(copy, move |copy| {
+            let is_outdated = replacements.is_some_and(|count| count != copy.replacements());
+            if is_outdated || copy.stored_bytes(&name)?.is_none() {
                 return Ok(false);
             }
-            store.mark_damaged(copy, &*folder, name);
+            if copy.state.get(&name).is_none() {
+                copy.examine(&name)?;
+            }
+            if copy.state.get(&name).is_some() {
+                copy.mark_damaged(&name);
+            }
             Ok(true)
         })
         .await
-    }
-
-    pub(super) fn mark_damaged(&self, copy: CopyId, folder: &dyn Folder, name: ObjectName) {
-        write_damage_record(folder, &name);
-        self.account(|accounts| accounts.change(copy, |account| _ = account.damaged.entry(name).or_default()));
     }
 
     pub(super) async fn clear_damage(&self, copy: CopyId, name: &ObjectName) -> Result<(), ArchiveRefusal> {
@@ -333,11 +270,72 @@ impl ArchiveStore {
             return Ok(());
         }
         let name = name.clone();
-        self.in_copy(copy, move |store, folder| {
-            remove_damage_record(&*folder, &name);
-            store.account(|accounts| accounts.change(copy, |account| _ = account.forget_damage(&name)));
+        self.in_copy(copy, move |copy| {
+            remove_damage_record(&*copy.folder, &name);
+            copy.change_account(|account| _ = account.forget_damage(&name));
             Ok(())
         })
         .await
+    }
+}
+
+impl LockedCopy<'_> {
+    pub(crate) fn is_damaged(&self, name: &ObjectName) -> bool {
+        self.store.is_damaged(self.id, name)
+    }
+
+    pub(crate) fn damaged_names(&self) -> BTreeSet<ObjectName> {
+        self.store.damaged_names(self.id)
+    }
+
+    pub(crate) fn damaged_entries(&self) -> BTreeMap<ObjectName, Entry> {
+        self.damaged_names().into_iter().filter_map(|name| self.state.get(&name).map(|entry| (name, entry))).collect()
+    }
+
+    pub(super) fn mark_damaged(&self, name: &ObjectName) {
+        write_damage_record(&*self.folder, name);
+        self.change_account(|account| _ = account.damaged.insert(name.clone()));
+    }
+
+    /// Such an object is damaged, and any contents are better than none.
+    pub(super) fn lacks_hash(&self, name: &ObjectName) -> bool {
+        self.state.get(name).is_some_and(|entry| entry.hash.is_none())
+    }
+
+    /// Whether the state has exactly this object, and it is damaged.
+    pub(super) fn is_lacking(&self, object: &ObjectInfo) -> bool {
+        self.state.get(&object.name) == Some(Entry::from(object)) && self.is_damaged(&object.name)
+    }
+
+    /// Whether the state is known to have other contents under the name of this file.
+    pub(super) fn is_another_object(&self, found: &ObjectInfo) -> bool {
+        self.state.get(&found.name).is_some_and(|entry| entry.contradicts(Entry::from(found))) && self.is_damaged(&found.name)
+    }
+
+    /// The inner error is that of the object.
+    pub(crate) fn open_checked(
+        &mut self,
+        name: &ObjectName,
+        open: fn(&dyn Folder, &ObjectName) -> io::Result<ObjectReader>,
+    ) -> io::Result<io::Result<ObjectReader>> {
+        let opened = open(&*self.folder, name);
+        if let Ok(reader) = &opened {
+            self.compare(name, Some(Entry::from(&reader.info)))?;
+            if self.is_another_object(&reader.info) {
+                return Ok(Err(damage("its file has other contents than were stored")));
+            }
+        }
+        Ok(opened)
+    }
+
+    /// A repository may have moved the object to its trash, or back, since it had this name.
+    pub(super) fn current_name(&self, name: ObjectName) -> ObjectName {
+        let Some(former) = Stored::parse(&name) else { return name };
+        let mut with_key = self.catalogue().with_key(former.key).map(|(stored, _)| stored);
+        with_key.find(|current| current.arrived == former.arrived).map_or(name, Stored::name)
+    }
+
+    fn replacements(&self) -> u64 {
+        self.store.account(|accounts| accounts.get(self.id).map_or(0, |account| account.replacements))
     }
 }

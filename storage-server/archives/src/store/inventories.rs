@@ -2,24 +2,38 @@
 //!
 //! A disk that returns in an older state brings an older inventory with it. The duplicate is newer then, and names what is lost. It
 //! also takes the changes that a full or read-only disk refuses. Either file may fall behind; the higher version counts.
-//!
-//! All functions block, and need the lock of the copy.
 
-use std::{cell::LazyCell, io};
+use std::{cell::LazyCell, collections::BTreeSet, io};
 
 use bursar_domain::archive::CopyId;
 use bursar_net::Folder;
+use bursar_protocol::ObjectName;
 use tracing::warn;
 
-use super::{Account, ArchiveStore, indexes::index_of};
+use super::{Account, ArchiveStore, CopyLock, LockedCopy};
 use crate::{
-    inventory::{Change, Contents, Inventory, InventoryFile, Tail},
+    inventory::{Contents, InventoryFile, Tail, compaction_threshold, text_of},
     layout::INVENTORY,
     object::is_damage,
+    state::{Change, State},
 };
+
+/// An inventory file that has fallen behind is rewritten after one change for this many objects.
+const OBJECTS_PER_CATCH_UP: u64 = 64;
 
 /// For the file in the copy's directory, and for the duplicate. `None` if that file is behind.
 pub(super) type Tails = [Option<Tail>; 2];
+
+/// How far the two files have followed the state.
+#[derive(Default)]
+pub(super) struct Writer {
+    pub(super) tails: Tails,
+    pub(super) unaudited_changes: u64,
+    /// Whether the state has findings of an audit that neither file has taken.
+    pub(super) has_unsaved_findings: bool,
+    /// Deletions for which neither disk had room.
+    pub(super) unrecorded_deletions: BTreeSet<ObjectName>,
+}
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Durability {
@@ -38,9 +52,9 @@ pub(super) struct Inventories<'f> {
 }
 
 pub(super) struct Found {
-    pub(super) newest: Inventory,
+    pub(super) newest: State,
     /// The inventory in the copy's directory, if the duplicate is newer.
-    pub(super) outdated: Option<Inventory>,
+    pub(super) outdated: Option<State>,
     pub(super) tails: Tails,
 }
 
@@ -71,11 +85,11 @@ impl<'f> Inventories<'f> {
         };
         let [own, duplicate] = self.files().map(|file| file.map_or(Ok(None), read).map(Option::unwrap_or_default));
         let (own, duplicate): (Contents, Contents) = (own?, duplicate?);
-        if duplicate.inventory.version > own.inventory.version {
-            return Ok(Found { newest: duplicate.inventory, outdated: Some(own.inventory), tails: [None, duplicate.tail] });
+        if duplicate.state.version > own.state.version {
+            return Ok(Found { newest: duplicate.state, outdated: Some(own.state), tails: [None, duplicate.tail] });
         }
-        let tails = [own.tail, duplicate.tail.filter(|_| duplicate.inventory == own.inventory)];
-        Ok(Found { newest: own.inventory, outdated: None, tails })
+        let tails = [own.tail, duplicate.tail.filter(|_| duplicate.state == own.state)];
+        Ok(Found { newest: own.state, outdated: None, tails })
     }
 
     /// Rewrites the files that are behind, as far as their disks allow it.
@@ -115,36 +129,65 @@ impl<'f> Inventories<'f> {
     }
 }
 
-impl ArchiveStore {
-    pub(super) fn remove_duplicate(&self, copy: CopyId) -> io::Result<()> {
-        let Some(open) = &self.0.open_duplicates else { return Ok(()) };
-        InventoryFile { folder: &*open()?, name: &copy.to_string() }.remove()
+impl CopyLock {
+    pub(super) fn remove_duplicate(&self) -> io::Result<()> {
+        let Some(open) = &self.store.0.open_duplicates else { return Ok(()) };
+        InventoryFile { folder: &*open()?, name: &self.id.to_string() }.remove()
     }
 
-    /// A move has completed a copy, whose own inventory has this text and tail.
-    pub(crate) fn complete(&self, copy: CopyId, inventory: &Inventory, text: String, own: Tail) {
-        let tails = Inventories::of(self, copy, None).catch_up(|| text, [Some(own), None]);
-        let (size, index) = (inventory.size(), index_of(inventory));
-        self.account(|accounts| {
-            accounts.remove(copy);
-            accounts.set(copy, Account { size, tails, is_audited: true, ..Account::default() });
-            accounts.indexes.insert(copy, index);
-        });
+    /// What a copy without a directory has lost. A deleted copy has no duplicate.
+    pub(super) fn read_duplicate(&self) -> io::Result<Found> {
+        Inventories::of(&self.store, self.id, None).read()
     }
 
-    pub(super) fn record(&self, copy: CopyId, folder: &dyn Folder, change: Change, durability: Durability) -> io::Result<()> {
-        let inventories = Inventories::of(self, copy, Some(folder));
-        let mut tails = self.account(|accounts| accounts.get(copy).map(|account| account.tails)).unwrap_or_default();
-        let append = |file: InventoryFile<'_>, tail: Option<Tail>| file.append(tail.ok_or(io::ErrorKind::InvalidData)?, &change);
-        let recorded = inventories.update(&mut tails, durability, append).or_else(|_| {
-            let mut inventory = inventories.read()?.newest;
-            inventory.apply(change);
-            let text = inventory.text();
-            inventories.update(&mut tails, durability, |file, _| file.write(&text))
+    /// A move has completed the copy, whose own inventory has this text and tail.
+    pub(crate) fn complete(&self, state: State, text: String, own: Tail) {
+        let tails = Inventories::of(&self.store, self.id, None).catch_up(|| text, [Some(own), None]);
+        let writer = Writer { tails, ..Writer::default() };
+        let _evicted_states = self.store.account(|accounts| {
+            accounts.remove(self.id);
+            accounts.add(self.id, Account { size: state.size(), is_audited: true, writer, ..Account::default() });
+            accounts.states.put(self.id, state)
         });
-        self.account(|accounts| {
-            accounts.change(copy, |account| (account.tails, account.unaudited_changes) = (tails, account.unaudited_changes + 1));
-        });
-        recorded
+    }
+}
+
+impl LockedCopy<'_> {
+    /// Appends changes to the inventory. The state gets them even if that fails, but only until the end of the job.
+    pub(super) fn record(&mut self, changes: &[Change], durability: Durability) -> io::Result<()> {
+        if changes.is_empty() {
+            return Ok(());
+        }
+        changes.iter().for_each(|change| self.state.apply(change));
+        self.writer.unaudited_changes += changes.len() as u64;
+        let inventories = Inventories::of(self.store, self.id, Some(&*self.folder));
+        let append = |file: InventoryFile<'_>, tail: Option<Tail>| file.append(tail.ok_or(io::ErrorKind::InvalidData)?, changes);
+        if inventories.update(&mut self.writer.tails, durability, append).is_ok() {
+            return Ok(());
+        }
+        // The state can have objects whose names are not durable, so the new files are made from the former ones.
+        self.is_state_current = false;
+        let mut recorded = inventories.read()?.newest;
+        changes.iter().for_each(|change| recorded.apply(change));
+        let text = text_of(&recorded);
+        inventories.update(&mut self.writer.tails, durability, |file, _| file.write(&text))
+    }
+
+    /// Whether both files end where the state ends. One can be behind, or replaced, as on a disk that has returned in an older state.
+    pub(super) fn are_inventories_current(&self) -> bool {
+        let inventories = Inventories::of(self.store, self.id, Some(&*self.folder));
+        let mut files = inventories.files().into_iter().zip(self.writer.tails);
+        !self.writer.has_unsaved_findings
+            && files.all(|(file, tail)| file.is_none_or(|file| tail.is_some_and(|tail| file.ends_at(tail))))
+    }
+
+    /// Whether a file has fallen behind, or is mostly outdated.
+    pub(super) fn must_rewrite_inventory(&self) -> bool {
+        let [own, duplicate] = self.writer.tails;
+        let objects = self.state.size().objects;
+        let is_behind = own.is_none() || (duplicate.is_none() && self.store.0.open_duplicates.is_some());
+        let changes_max = if is_behind { objects / OBJECTS_PER_CATCH_UP } else { compaction_threshold(objects) };
+        let is_unsaved = self.writer.has_unsaved_findings || !self.writer.unrecorded_deletions.is_empty();
+        is_unsaved || self.writer.unaudited_changes > changes_max
     }
 }

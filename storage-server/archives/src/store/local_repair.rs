@@ -4,18 +4,16 @@
 //! a disk that returns in an older state has objects in the trash that a rollback has brought back since.
 
 use bursar_domain::{Hash, archive::CopyId, store_point::Quota};
-use bursar_net::Folder;
 use bursar_protocol::{ArchiveRefusal, ObjectInfo, ObjectKey, ObjectName};
 use ring::digest;
 use tracing::{info, warn};
 
-use super::{ArchiveStore, Author, Limits, StoreError, inventories::Durability};
+use super::{ArchiveStore, Author, Limits, LockedCopy, commit::Edit};
 use crate::{
     CHUNK_BYTES,
-    inventory::{Change, Entry},
     object::{ObjectReader, has_invalid_header, rewrite_header},
     pacer::Pacer,
-    repository::Stored,
+    state::{Entry, Stored},
 };
 
 impl ArchiveStore {
@@ -54,11 +52,8 @@ impl ArchiveStore {
         name: &ObjectName,
     ) -> Result<Option<ObjectReader>, ArchiveRefusal> {
         let name = name.clone();
-        let open = move |store: &Self, folder: Box<dyn Folder>| {
-            if !store.is_damaged(copy, &name) || !has_invalid_header(&*folder, &name)? {
-                return Ok(None);
-            }
-            store.open_damaged(copy, &*folder, name)
+        let open = move |copy: &mut LockedCopy<'_>| {
+            Ok(if has_invalid_header(&*copy.folder, &name)? { open_damaged(copy, name) } else { None })
         };
         let Some(reader) = self.in_copy(copy, open).await? else { return Ok(None) };
         Ok(self.read_to_end(reader, &mut Pacer::new(None)).await?.ok().map(ObjectReader::rewound))
@@ -67,38 +62,31 @@ impl ArchiveStore {
     /// Opens what is left of a damaged object. `None` if it has no file that can be read.
     pub(crate) async fn open_remains(&self, copy: CopyId, name: &ObjectName) -> Result<Option<ObjectReader>, ArchiveRefusal> {
         let name = name.clone();
-        let reader = self.in_copy(copy, move |store, folder| store.open_damaged(copy, &*folder, name)).await?;
+        let reader = self.in_copy(copy, move |copy| Ok(open_damaged(copy, name))).await?;
         Ok(reader.map(ObjectReader::salvaging))
-    }
-
-    /// It blocks, and needs the lock of the copy.
-    fn open_damaged(&self, copy: CopyId, folder: &dyn Folder, name: ObjectName) -> Result<Option<ObjectReader>, StoreError> {
-        let Some(entry) = self.vanished(copy, folder, &name)? else { return Ok(None) };
-        Ok(ObjectReader::open_as(folder, ObjectInfo { name, size: entry.size, hash: entry.hash.unwrap_or(Hash::ZERO) }).ok())
     }
 
     /// The inventory lacks the hash of an object if it got its entry from a damaged file. But restic names its objects after the
     /// SHA-256 of their contents, so any file with the same key can prove to have them.
     async fn find_hash(&self, copy: CopyId, name: &ObjectName) -> Result<(), ArchiveRefusal> {
-        let is_named_by_hash = |stored: &Stored| stored.key != ObjectKey::CONFIG;
-        let Some(damaged) = Stored::parse(name).filter(|stored| is_named_by_hash(stored) && self.lacks_any(copy, name)) else {
-            return Ok(());
-        };
-        let open = move |store: &Self, folder: Box<dyn Folder>| {
-            let files: Vec<_> = store.with_catalogue(copy, &*folder, |catalogue, _| catalogue.with_key(damaged.key).collect())?;
+        let Some(damaged) = Stored::parse(name).filter(|stored| stored.key != ObjectKey::CONFIG) else { return Ok(()) };
+        let open = move |copy: &mut LockedCopy<'_>| {
+            if !copy.lacks_hash(&damaged.name()) {
+                return Ok(Vec::new());
+            }
             let open = |(file, size): (Stored, u64)| {
-                ObjectReader::open_as(&*folder, ObjectInfo { name: file.name(), size, hash: Hash::ZERO })
+                ObjectReader::open_as(&*copy.folder, ObjectInfo { name: file.name(), size, hash: Hash::ZERO })
             };
-            Ok(files.into_iter().flat_map(open).collect::<Vec<_>>())
+            Ok(copy.catalogue().with_key(damaged.key).flat_map(open).collect())
         };
         for reader in self.in_copy(copy, open).await? {
             let Some(entry) = self.entry_if_contents_have(damaged.key.id, reader).await? else { continue };
             let name = name.clone();
-            let record = move |store: &Self, folder: Box<dyn Folder>| {
-                if store.lacks_any(copy, &name) {
-                    store.record(copy, &*folder, Change::Put(name, entry), Durability::Immediate)?;
+            let record = move |copy: &mut LockedCopy<'_>| {
+                if copy.lacks_hash(&name) {
+                    copy.commit(vec![Edit::Expect(name, entry)])?;
                 }
-                Ok(store.audit(copy, &*folder).map(drop)?)
+                Ok(())
             };
             return self.in_copy(copy, record).await;
         }
@@ -123,9 +111,9 @@ impl ArchiveStore {
     /// In place, because the file has the only copy of the contents.
     async fn repair_header(&self, copy: CopyId, name: &ObjectName) -> Result<Option<ObjectInfo>, ArchiveRefusal> {
         let Some(ObjectReader { info: object, .. }) = self.open_behind_header(copy, name).await? else { return Ok(None) };
-        let rewrite = move |store: &Self, folder: Box<dyn Folder>| {
-            let is_unchanged = store.is_lacking(copy, &object) && has_invalid_header(&*folder, &object.name)?;
-            Ok((is_unchanged && rewrite_header(&*folder, &object)?).then_some(object))
+        let rewrite = move |copy: &mut LockedCopy<'_>| {
+            let is_unchanged = copy.is_lacking(&object) && has_invalid_header(&*copy.folder, &object.name)?;
+            Ok((is_unchanged && rewrite_header(&*copy.folder, &object)?).then_some(object))
         };
         let repaired = self.in_copy(copy, rewrite).await?;
         if repaired.is_some() {
@@ -137,26 +125,19 @@ impl ArchiveStore {
     /// A twin is an intact object of a repository with the same key.
     async fn repair_from_twin(&self, copy: CopyId, name: &ObjectName) -> Result<Option<ObjectInfo>, ArchiveRefusal> {
         let Some(damaged) = Stored::parse(name) else { return Ok(None) };
-        let find = move |store: &Self, folder: Box<dyn Folder>| {
-            let mut twins: Vec<_> = store.with_catalogue(copy, &*folder, |catalogue, _| {
-                catalogue.with_key(damaged.key).map(|(twin, _)| twin.name()).collect()
-            })?;
-            twins.retain(|twin| !store.is_damaged(copy, twin));
-            if !twins.is_empty() {
-                // The repair needs the entry of the object.
-                store.vanished(copy, &*folder, &damaged.name())?;
-            }
-            Ok(twins)
+        let find = move |copy: &mut LockedCopy<'_>| {
+            let with_key = copy.catalogue().with_key(damaged.key).map(|(twin, _)| twin.name());
+            let lacking = copy.state.get(&damaged.name()).filter(|_| copy.is_damaged(&damaged.name()));
+            let is_twin = |twin: &ObjectName| !copy.is_damaged(twin) && copy.state.get(twin) == lacking;
+            Ok(Vec::from_iter(with_key.filter(is_twin)))
         };
         for twin in self.in_copy(copy, find).await? {
             let Ok(reader) = self.try_open(copy, &twin, ObjectReader::open).await?.0 else { continue };
             let object = ObjectInfo { name: name.clone(), ..reader.info.clone() };
-            if self.is_lacking(copy, &object) {
-                let is_stored = self.store_from(copy, reader, object.clone()).await;
-                self.sweep().await;
-                if is_stored? {
-                    return Ok(Some(object));
-                }
+            let is_stored = self.store_from(copy, reader, object.clone()).await;
+            self.sweep().await;
+            if is_stored? {
+                return Ok(Some(object));
             }
         }
         Ok(None)
@@ -173,4 +154,10 @@ impl ArchiveStore {
         }
         self.commit(upload).await.map(|()| true)
     }
+}
+
+fn open_damaged(copy: &LockedCopy<'_>, name: ObjectName) -> Option<ObjectReader> {
+    let entry = copy.state.get(&name).filter(|_| copy.is_damaged(&name))?;
+    let object = ObjectInfo { name, size: entry.size, hash: entry.hash.unwrap_or(Hash::ZERO) };
+    ObjectReader::open_as(&*copy.folder, object).ok()
 }

@@ -1,23 +1,23 @@
-//! What mirrors need from the store: the state of a copy at one instant, its removals, and new objects in batches.
-//!
-//! Functions with a `folder` block, and need the lock of the copy.
+//! What mirrors need from the store: a listing of a copy at one instant, its removals, and new objects in batches.
 
 use std::{collections::BTreeSet, io};
 
 use bursar_domain::{Hash, archive::CopyId};
-use bursar_net::Folder;
 use bursar_protocol::{ArchiveRefusal, ObjectInfo, ObjectKind, ObjectName};
 
-use super::{ArchiveStore, inventories::Durability, repositories::rename_files};
+use super::{
+    ArchiveStore, LockedCopy,
+    commit::{Edit, NewFile},
+    inventories::Durability,
+};
 use crate::{
-    inventory::{Change, Entry, Inventory, removal},
-    layout::{OBJECT, PART, file_name, if_found},
-    repository::Stored,
+    layout::{PART, file_name},
+    state::{Change, Entry, State, Stored, removal},
 };
 
-/// The inventory of a copy at one instant, without locks. Each list is sorted by name.
+/// The objects of a copy at one instant. Each list is sorted by name.
 #[derive(Debug, Default)]
-pub(crate) struct CopyState {
+pub(crate) struct CopyListing {
     pub(crate) intact: Vec<ObjectInfo>,
     pub(crate) damaged: Vec<ObjectInfo>,
     /// Damaged objects whose hash is unknown.
@@ -27,9 +27,9 @@ pub(crate) struct CopyState {
 
 #[derive(Debug, Default)]
 pub(crate) struct Removals {
-    /// See [`Inventory::removals`].
+    /// See [`State::removals`].
     pub(crate) objects: Option<BTreeSet<Hash>>,
-    /// That of the inventory.
+    /// That of the state.
     pub(crate) version: u64,
 }
 
@@ -53,12 +53,19 @@ pub struct ChangedCopies {
     pub unchecked: BTreeSet<CopyId>,
 }
 
-impl Removals {
-    fn of(inventory: &Inventory) -> Self {
-        Self {
-            objects: inventory.removals.as_ref().map(|removals| removals.keys().copied().collect()),
-            version: inventory.version,
+impl Arrival {
+    /// What the `source` is named in this copy.
+    pub(crate) const fn name<'n>(&'n self, source: &'n ObjectInfo) -> &'n ObjectName {
+        match self {
+            Self::New(name) | Self::Repair(name) | Self::RepairWithoutHash(name) => name,
+            Self::Replacement(_) => &source.name,
         }
+    }
+}
+
+impl Removals {
+    fn of(state: &State) -> Self {
+        Self { objects: state.removals.as_ref().map(|removals| removals.keys().copied().collect()), version: state.version }
     }
 
     pub(crate) fn contains(&self, object: &ObjectInfo) -> bool {
@@ -95,20 +102,11 @@ impl ArchiveStore {
         }
     }
 
-    /// Like [`known_damage`](Self::known_damage), for one copy.
-    pub fn has_damage(&self, copy: CopyId) -> bool {
-        self.account(|accounts| accounts.has_damage(copy))
-    }
-
-    pub(crate) fn damaged_names(&self, copy: CopyId) -> BTreeSet<ObjectName> {
-        self.account(|accounts| accounts.get(copy).into_iter().flat_map(|account| account.damaged.keys().cloned()).collect())
-    }
-
     /// Has the inventory of a copy record its removals, or forget them.
     pub async fn record_removals(&self, copy: CopyId, is_on: bool) -> Result<(), ArchiveRefusal> {
-        self.in_copy(copy, move |store, folder| {
-            if store.audit(copy, &*folder)?.removals.is_some() != is_on {
-                store.record(copy, &*folder, Change::RecordRemovals(is_on), Durability::Immediate)?;
+        self.in_copy(copy, move |copy| {
+            if copy.state.removals.is_some() != is_on {
+                copy.record(&[Change::RecordRemovals(is_on)], Durability::Immediate)?;
             }
             Ok(())
         })
@@ -116,84 +114,59 @@ impl ArchiveStore {
     }
 
     pub(crate) async fn removals(&self, copy: CopyId) -> Result<Removals, ArchiveRefusal> {
-        self.in_copy(copy, move |store, folder| Ok(Removals::of(&store.audit(copy, &*folder)?))).await
+        self.in_copy(copy, |copy| Ok(Removals::of(&copy.state))).await
     }
 
     pub(crate) async fn forget_removals(&self, copy: CopyId, until: u64) -> Result<(), ArchiveRefusal> {
-        self.in_copy(copy, move |store, folder| {
-            Ok(store.record(copy, &*folder, Change::Mirrored(until), Durability::Eventual)?)
-        })
-        .await
+        self.in_copy(copy, move |copy| Ok(copy.record(&[Change::Mirrored(until)], Durability::Eventual)?)).await
     }
+}
 
-    pub(crate) fn state_of(&self, copy: CopyId, folder: &dyn Folder, is_repository: bool) -> io::Result<CopyState> {
-        let inventory = self.audit(copy, folder)?;
-        let damaged = self.damaged_names(copy);
-        let is_lock =
-            |name: &ObjectName| is_repository && Stored::parse(name).is_some_and(|stored| stored.kind() == ObjectKind::Locks);
-        let mut state = CopyState { removals: Removals::of(&inventory), ..CopyState::default() };
-        for (name, Entry { size, hash }) in inventory.objects.into_iter().filter(|(name, _)| !is_lock(name)) {
+impl LockedCopy<'_> {
+    pub(crate) fn listing(&mut self, without_locks: bool) -> io::Result<CopyListing> {
+        self.compare_files()?;
+        let is_lock = |name: &ObjectName| Stored::parse(name).is_some_and(|stored| stored.kind() == ObjectKind::Locks);
+        let mut objects: Vec<_> = self.state.objects().filter(|(name, _)| !(without_locks && is_lock(name))).collect();
+        objects.sort_by(|(one, _), (other, _)| one.cmp(other));
+        let damaged = self.damaged_names();
+        let mut listing = CopyListing { removals: Removals::of(&self.state), ..CopyListing::default() };
+        for (name, Entry { size, hash }) in objects {
             match hash {
-                None => state.unreadable.push(name),
-                Some(hash) if damaged.contains(&name) => state.damaged.push(ObjectInfo { name, size, hash }),
-                Some(hash) => state.intact.push(ObjectInfo { name, size, hash }),
+                None => listing.unreadable.push(name),
+                Some(hash) if damaged.contains(&name) => listing.damaged.push(ObjectInfo { name, size, hash }),
+                Some(hash) => listing.intact.push(ObjectInfo { name, size, hash }),
             }
         }
-        Ok(state)
+        Ok(listing)
     }
 
     /// Durably turns complete and synced parts into objects, and returns their names. It skips those that are no longer needed.
-    pub(crate) fn install_parts(
-        &self,
-        copy: CopyId,
-        folder: &dyn Folder,
-        parts: Vec<(ObjectInfo, Arrival)>,
-    ) -> io::Result<Vec<ObjectName>> {
-        let (mut new, mut repairs, mut has_new_hashes) = (Vec::new(), Vec::new(), false);
-        for (object, arrival) in parts {
-            let (part, entry) = (file_name(PART, &object.name), Entry::from(&object));
-            match arrival {
-                Arrival::New(name) if !self.is_damaged(copy, &name) && folder.open_file(&file_name(OBJECT, &name)).is_err() => {
-                    new.push((part, name, entry));
+    pub(crate) fn install_parts(&mut self, parts: Vec<(ObjectInfo, Arrival)>) -> io::Result<Vec<ObjectName>> {
+        let mut edits = Vec::new();
+        let mut names = Vec::new();
+        for (source, arrival) in parts {
+            let file = file_name(PART, &source.name);
+            let object = ObjectInfo { name: arrival.name(&source).clone(), ..source };
+            self.examine(&object.name)?;
+            let entry = self.state.get(&object.name);
+            let edit = match arrival {
+                Arrival::New(_) if entry.is_none() => Edit::Put,
+                Arrival::Replacement(former) if entry.is_some_and(|entry| entry.hash == Some(former)) => {
+                    self.remove(vec![object.name.clone()])?;
+                    Edit::Put
                 }
-                Arrival::Replacement(former) if self.hash_of(copy, folder, &object.name)? == Some(Some(former)) => {
-                    self.remove_objects(copy, folder, std::slice::from_ref(&object.name))?;
-                    new.push((part, object.name, entry));
+                Arrival::Repair(_) if self.may_repair(&object)? => Edit::Repair,
+                Arrival::RepairWithoutHash(_) if self.lacks_hash(&object.name) => Edit::Repair,
+                _ => {
+                    self.folder.remove(&file)?;
+                    continue;
                 }
-                Arrival::Repair(name) if self.may_repair(copy, folder, &ObjectInfo { name: name.clone(), ..object })? => {
-                    repairs.push((part, name, entry));
-                }
-                Arrival::RepairWithoutHash(name) if self.hash_of(copy, folder, &name)? == Some(None) => {
-                    has_new_hashes = true;
-                    repairs.push((part, name, entry));
-                }
-                _ => folder.remove(&part)?,
-            }
+            };
+            names.push(object.name.clone());
+            edits.push(edit(NewFile { file, object }));
         }
-        let files = |objects: &[(String, ObjectName, Entry)]| -> Vec<_> {
-            objects.iter().map(|(part, name, _)| (part.clone(), file_name(OBJECT, name))).collect()
-        };
-        // The object stays damaged until its new file is durable.
-        for (_, file) in files(&repairs) {
-            if_found(folder.remove(&file).or_else(|error| folder.remove_empty(&file).map_err(|_| error)))?;
-        }
-        rename_files(folder, &[files(&new), files(&repairs)].concat()).inspect_err(|_| self.distrust(copy))?;
+        self.commit(edits)?;
         bursar_net::point!("mirror.objects.installed");
-        for (_, name, entry) in &new {
-            let _added_by_the_next_audit = self.record(copy, folder, Change::Put(name.clone(), *entry), Durability::Eventual);
-            self.count(copy, folder, name, None, Some(*entry));
-        }
-        repairs.iter().for_each(|(_, name, entry)| self.count(copy, folder, name, Some(*entry), Some(*entry)));
-        if has_new_hashes {
-            self.audit(copy, folder)?;
-        }
-        self.audit_if_due(copy, folder);
-        Ok(new.into_iter().chain(repairs).map(|(_, name, _)| name).collect())
-    }
-
-    /// `None` if the copy has no such object.
-    fn hash_of(&self, copy: CopyId, folder: &dyn Folder, name: &ObjectName) -> io::Result<Option<Option<Hash>>> {
-        let (found, damaged) = self.entries_of(copy, folder, name)?;
-        Ok(damaged.or(found).map(|entry| entry.hash))
+        Ok(names)
     }
 }

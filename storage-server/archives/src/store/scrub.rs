@@ -38,8 +38,12 @@ impl Scrubber {
     /// Audits a copy, and returns its objects. The weight of each is about the number of bytes that its check costs.
     pub async fn objects(&self, copy: CopyId) -> Result<BTreeMap<ObjectName, u64>, ArchiveRefusal> {
         self.store.sweep().await;
-        let inventory = self.store.in_copy(copy, move |store, folder| Ok(store.audit(copy, &*folder)?)).await?;
-        Ok(inventory.objects.into_iter().map(|(name, entry)| (name, entry.size.saturating_add(BLOCK_BYTES as u64))).collect())
+        self.store
+            .in_copy(copy, |copy| {
+                copy.audit()?;
+                Ok(copy.state.objects().map(|(name, entry)| (name, entry.size.saturating_add(BLOCK_BYTES as u64))).collect())
+            })
+            .await
     }
 
     /// Fails only if it could not find out whether the object is intact.
@@ -49,11 +53,10 @@ impl Scrubber {
             return Ok(());
         }
         // It may have moved to the trash, or back.
-        let former = vec![name.clone()];
-        for current in self.store.in_copy(copy, move |store, folder| Ok(store.current_names(copy, &*folder, former)?)).await? {
-            if current != *name {
-                self.store.check(copy, &current, &mut self.pacer).await?;
-            }
+        let former = name.clone();
+        let current = self.store.in_copy(copy, |copy| Ok(copy.current_name(former))).await?;
+        if current != *name {
+            self.store.check(copy, &current, &mut self.pacer).await?;
         }
         Ok(())
     }

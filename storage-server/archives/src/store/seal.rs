@@ -7,12 +7,12 @@ use bursar_net::Folder;
 use bursar_protocol::ArchiveRefusal;
 
 use super::{
-    ArchiveStore,
+    ArchiveStore, CopyLock,
     inventories::{Durability, Inventories},
 };
 use crate::{
-    inventory::Change,
     layout::{SEAL, if_found},
+    state::Change,
 };
 
 impl ArchiveStore {
@@ -21,31 +21,33 @@ impl ArchiveStore {
     /// The seal is a file of its own, which former versions read too. A full disk is the one that most needs to be emptied, so if it
     /// refuses the file, the record in the inventory is enough.
     pub(crate) async fn seal(&self, copy: CopyId, generation: Generation) -> Result<(), ArchiveRefusal> {
-        self.in_copy(copy, move |store, folder| {
+        self.in_copy(copy, move |copy| {
             // An existing seal is written again, because a killed process may have left it unsynced.
-            let former = store.account(|accounts| accounts.seal(copy));
+            let former = copy.store.account(|accounts| accounts.seal(copy.id));
             let seal = former.map_or(generation, |former| former.max(generation));
-            let written = write_file(&*folder, seal, former != Some(seal));
+            let written = write_file(&*copy.folder, seal, former != Some(seal));
             let durability = if written.is_ok() { Durability::Eventual } else { Durability::Immediate };
-            let recorded = store.record(copy, &*folder, Change::Seal(seal), durability);
+            let recorded = copy.record(&[Change::Seal(seal)], durability);
             written.or_else(|error| recorded.map_err(|_| error))?;
             bursar_net::point!("archive.seal.synced");
-            store.account(|accounts| accounts.change(copy, |account| account.seal = Some(seal)));
+            copy.change_account(|account| account.seal = Some(seal));
             if let Some(former) = former.filter(|former| *former != seal && durability == Durability::Eventual) {
-                let _harmless_if_it_stays = folder.remove(&format!("{SEAL}{former}"));
+                let _harmless_if_it_stays = copy.folder.remove(&format!("{SEAL}{former}"));
             }
             Ok(())
         })
         .await
     }
+}
 
-    /// Whether the copy may have a seal whose file its disk has refused. It blocks, and needs the lock of the copy.
-    pub(super) fn seal_may_need_duplicate(&self, copy: CopyId, root: &dyn Folder) -> bool {
+impl CopyLock {
+    /// Whether the copy may have a seal whose file its disk has refused.
+    pub(super) fn seal_may_need_duplicate(&self, root: &dyn Folder) -> bool {
         let lacks_file = |folder: Box<dyn Folder>| {
-            let seal = Inventories::of(self, copy, Some(&*folder)).read()?.newest.seal;
+            let seal = Inventories::of(&self.store, self.id, Some(&*folder)).read()?.newest.seal;
             Ok(seal.is_some_and(|seal| folder.open_file(&format!("{SEAL}{seal}")).is_err()))
         };
-        if_found(root.open(&copy.to_string())).and_then(|folder| folder.map_or(Ok(false), lacks_file)).unwrap_or(true)
+        if_found(root.open(&self.id.to_string())).and_then(|folder| folder.map_or(Ok(false), lacks_file)).unwrap_or(true)
     }
 }
 

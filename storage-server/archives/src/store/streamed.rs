@@ -1,15 +1,12 @@
 //! Uploads whose hash, and perhaps whose size, are known only at their end. The header of the file is written last.
 
-use bursar_domain::{
-    Hash,
-    archive::{CopyId, Generation},
-};
+use bursar_domain::{Hash, archive::Generation};
 use bursar_net::{Folder, OpenFile};
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectInfo, ObjectName};
 use bytes::Bytes;
 use ring::digest::{Context, SHA256};
 
-use super::{ArchiveStore, Author, Limits, Reservation, StoreError, upload::Temporary};
+use super::{ArchiveStore, Author, Limits, LockedCopy, Reservation, StoreError, collector::Temporary};
 use crate::object::header;
 
 /// Clients that announce large objects and send slowly must not take the room of others.
@@ -40,39 +37,51 @@ impl StreamedUpload {
         Ok(())
     }
 
+    pub(crate) fn size(&self) -> u64 {
+        self.blake3.count()
+    }
+
     fn hash(&self) -> Hash {
         Hash(self.blake3.finalize().into())
     }
 }
 
-impl ArchiveStore {
-    /// Checks that there is room for `bytes`, and reserves it as they arrive. It blocks, and needs the lock of the copy.
-    pub(crate) fn begin_streamed(
-        &self,
-        copy: CopyId,
-        folder: &dyn Folder,
-        bytes: u64,
-        limits: Limits,
-    ) -> Result<StreamedUpload, StoreError> {
-        self.with_ballast(limits.priority, || self.create_streamed(copy, folder, bytes, limits))
+impl LockedCopy<'_> {
+    /// Checks that there is room for `bytes`, and reserves it as they arrive.
+    pub(crate) fn begin_streamed(&self, bytes: u64, limits: Limits) -> Result<StreamedUpload, StoreError> {
+        self.store.with_ballast(limits.priority, || self.create_streamed(bytes, limits))
     }
 
-    fn create_streamed(
-        &self,
-        copy: CopyId,
-        folder: &dyn Folder,
-        bytes: u64,
-        limits: Limits,
-    ) -> Result<StreamedUpload, StoreError> {
-        let mut reservation = self.reserve(bytes, limits, folder)?;
+    fn create_streamed(&self, bytes: u64, limits: Limits) -> Result<StreamedUpload, StoreError> {
+        let mut reservation = self.reserve(bytes, limits)?;
         reservation.shrink_to(RESERVED_BYTES_MAX);
-        let temporary = self.temporary(copy, folder)?;
-        let mut file = folder.append_file(&temporary.name)?;
+        let temporary = self.temporary()?;
+        let mut file = self.folder.append_file(&temporary.name)?;
         file.append(&header(0, Hash::ZERO))?;
-        let (folder, blake3, sha256) = (self.root()?.open(&copy.to_string())?, blake3::Hasher::new(), Context::new(&SHA256));
-        Ok(StreamedUpload { temporary, folder, file, blake3, sha256, reservation, limits })
+        let folder = self.store.root()?.open(&self.id.to_string())?;
+        Ok(StreamedUpload {
+            temporary,
+            folder,
+            file,
+            blake3: blake3::Hasher::new(),
+            sha256: Context::new(&SHA256),
+            reservation,
+            limits,
+        })
     }
 
+    pub(crate) fn commit_streamed(
+        &mut self,
+        upload: StreamedUpload,
+        name: ObjectName,
+        fence: Generation,
+    ) -> Result<(), StoreError> {
+        let object = ObjectInfo { name, size: upload.size(), hash: upload.hash() };
+        self.install(upload.temporary, upload.reservation, Author::Device { fence }, object)
+    }
+}
+
+impl ArchiveStore {
     pub(crate) async fn write_streamed(
         &self,
         mut upload: StreamedUpload,
@@ -93,23 +102,11 @@ impl ArchiveStore {
             if let Some(expected) = sha256.filter(|expected| expected.0 != upload.sha256.clone().finish().as_ref()) {
                 return Err(Code::HashMismatch.because(format!("the upload does not have the SHA-256 {expected}")).into());
             }
-            upload.folder.overwrite(&upload.temporary.name, &header(upload.blake3.count(), upload.hash()))?;
+            upload.folder.overwrite(&upload.temporary.name, &header(upload.size(), upload.hash()))?;
             upload.file.sync()?;
             bursar_net::point!("repository.put.synced");
             Ok(upload)
         })
         .await
-    }
-
-    /// It blocks, and needs the lock of the copy.
-    pub(crate) fn commit_streamed(
-        &self,
-        folder: &dyn Folder,
-        upload: StreamedUpload,
-        name: ObjectName,
-        fence: Generation,
-    ) -> Result<(), StoreError> {
-        let object = ObjectInfo { name, size: upload.blake3.count(), hash: upload.hash() };
-        self.install(folder, upload.temporary, upload.reservation, Author::Device { fence }, &object)
     }
 }

@@ -23,7 +23,7 @@ use crate::{
     inventory::{fact_of, line},
     layout::{INCOMING, LABEL, OBJECT, UPLOAD, if_found, incoming_name, object_names},
     object::is_damage,
-    repository::Stored,
+    state::Stored,
 };
 
 const FORMAT: &str = "bursar label 1";
@@ -39,11 +39,11 @@ impl ArchiveStore {
 
     /// `None` if the copy has no directory.
     pub async fn describe(&self, copy: CopyId) -> Result<Option<Contents>, ArchiveRefusal> {
-        self.locked(copy, move |store| {
-            let root = store.root()?;
+        self.locked(copy, move |lock| {
+            let root = lock.store.root()?;
             if let Some(folder) = if_found(root.open(&copy.to_string()))? {
-                store.load(copy, &*folder)?;
-                let account = store.account(|accounts| accounts.get(copy).map(|account| (account.size, account.seal)));
+                lock.load()?;
+                let account = lock.store.account(|accounts| accounts.get(copy).map(|account| (account.size, account.seal)));
                 let (size, seal) = account.unwrap_or_default();
                 let (label, is_repository) = (read_label(&*folder)?, is_repository(&*folder)?);
                 return Ok(Some(Contents { size, is_complete: true, seal, label, is_repository }));
@@ -57,8 +57,8 @@ impl ArchiveStore {
 
     /// Durably gives a complete copy its label. After a restore of the authority, nothing else may know its device.
     pub async fn label(&self, copy: CopyId, label: Label) -> Result<(), ArchiveRefusal> {
-        self.locked(copy, move |store| {
-            let Some(folder) = if_found(store.root()?.open(&copy.to_string()))? else { return Ok(()) };
+        self.locked(copy, move |lock| {
+            let Some(folder) = if_found(lock.store.root()?.open(&copy.to_string()))? else { return Ok(()) };
             if read_label(&*folder)?.as_ref() != Some(&label) {
                 let temporary = format!("{UPLOAD}{LABEL}");
                 if_found(folder.remove(&temporary))?;

@@ -23,19 +23,33 @@ pub enum Fault {
     /// No file can be created or extended. With `EROFS`, none can get a new name either.
     WritesFail(i32),
     NoFileSystemSync,
+    DirectorySyncsFail,
 }
 
 /// Clones share their state.
 #[derive(Clone, Default)]
-pub struct Faults(Arc<Mutex<(Fault, Vec<String>)>>);
+pub struct Faults(Arc<Mutex<Shared>>);
+
+#[derive(Default)]
+struct Shared {
+    fault: Fault,
+    synced_files: Vec<String>,
+    /// An inventory in these tests is read with one call.
+    inventory_reads: usize,
+}
 
 impl Faults {
     pub fn set(&self, fault: Fault) {
-        self.0.lock().unwrap().0 = fault;
+        self.0.lock().unwrap().fault = fault;
     }
 
     pub fn synced_files(&self) -> Vec<String> {
-        self.0.lock().unwrap().1.clone()
+        self.0.lock().unwrap().synced_files.clone()
+    }
+
+    /// Since the last call.
+    pub fn take_inventory_reads(&self) -> usize {
+        std::mem::take(&mut self.0.lock().unwrap().inventory_reads)
     }
 
     pub fn wrap(&self, folder: Box<dyn Folder>) -> Box<dyn Folder> {
@@ -43,7 +57,7 @@ impl Faults {
     }
 
     fn get(&self) -> Fault {
-        self.0.lock().unwrap().0
+        self.0.lock().unwrap().fault
     }
 
     fn check_write(&self) -> io::Result<()> {
@@ -113,7 +127,10 @@ impl Folder for FaultyFolder {
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.folder.sync()
+        match self.faults.get() {
+            Fault::DirectorySyncsFail => Err(io::Error::from_raw_os_error(EIO)),
+            _ => self.folder.sync(),
+        }
     }
 
     fn sync_file_system(&self) -> io::Result<()> {
@@ -148,6 +165,7 @@ impl OpenFile for WatchedFile {
     }
 
     fn read_at(&self, offset: u64, bytes: usize) -> io::Result<Vec<u8>> {
+        self.faults.0.lock().unwrap().inventory_reads += usize::from(self.name == "inventory");
         self.file.read_at(offset, bytes)
     }
 
@@ -156,7 +174,7 @@ impl OpenFile for WatchedFile {
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.faults.0.lock().unwrap().1.push(self.name.clone());
+        self.faults.0.lock().unwrap().synced_files.push(self.name.clone());
         self.file.sync()
     }
 }

@@ -239,6 +239,63 @@ async fn inventory_does_not_grow_with_deleted_objects() {
     assert_eq!((server.damage().await, size(&server).await.objects), (None, 1));
 }
 
+#[tokio::test(start_paused = true)]
+async fn only_the_start_reads_the_inventory() {
+    let mut server = server_with(&["a", "b"]).await;
+    server.disk.faults.take_inventory_reads();
+    server.restart();
+
+    server.put("c", 10).await.unwrap();
+    server.delete("a").await.unwrap();
+    assert_eq!(code(server.get("a", ByteRange::ALL).await), Code::ObjectNotFound);
+    assert_eq!(code(server.delete("a").await), Code::ObjectNotFound);
+    server.copy().await.unwrap();
+
+    assert_eq!(server.disk.faults.take_inventory_reads(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn object_that_the_start_could_not_record_is_recorded_later() {
+    let mut server = server_with(&[]).await;
+    let saved = [own(&server), mirror(&server)].map(|path| (fs::read(&path).unwrap(), path));
+    server.put("a", 10).await.unwrap();
+    saved.into_iter().for_each(|(contents, path)| fs::write(path, contents).unwrap());
+    server.restart();
+    server.disk.faults.set(Fault::DirectorySyncsFail);
+    server.get("a", ByteRange::ALL).await.unwrap();
+    server.disk.faults.set(Fault::None);
+
+    server.put("a", 10).await.unwrap();
+
+    server.disk.remove(&file("a"));
+    assert_eq!(server.damage().await, damaged(1, "a"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn listing_replaces_a_lost_duplicate() {
+    let server = server_with(&["a"]).await;
+    fs::remove_file(mirror(&server)).unwrap();
+    server.client(Access::Restore).await.list().await.unwrap();
+    assert!(fs::read_to_string(mirror(&server)).unwrap().contains(" put a "));
+}
+
+#[tokio::test(start_paused = true)]
+async fn next_process_rewrites_an_inventory_whose_sync_has_failed() {
+    let mut server = server_with(&["a"]).await;
+    fs::remove_file(own(&server)).unwrap();
+    server.restart();
+    server.disk.faults.set(Fault::DirectorySyncsFail);
+    server.get("a", ByteRange::ALL).await.unwrap();
+    server.disk.faults.set(Fault::None);
+    let inode = |server: &Server| fs::metadata(own(server)).unwrap().ino();
+    let unsynced = inode(&server);
+
+    server.restart();
+
+    assert_eq!(server.damage().await, None);
+    assert_ne!(inode(&server), unsynced);
+}
+
 /// This format is stored. It must stay readable.
 #[tokio::test(start_paused = true)]
 async fn first_format_is_read() {

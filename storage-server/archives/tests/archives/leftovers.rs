@@ -4,7 +4,7 @@ use std::fs;
 
 use bursar_archives::{ClientError, Pair, Source, read_back, repair};
 use bursar_domain::{ServerId, archive::Damage};
-use bursar_protocol::{Access, ArchiveRefusalCode as Code, ByteRange, Ticket};
+use bursar_protocol::{Access, ArchiveRefusalCode as Code, ByteRange, ObjectInfo, Ticket};
 
 use crate::support::{HOME, MIB, MOVE, ROUTE, Server, code, damaged, file, generation, object};
 
@@ -78,6 +78,20 @@ async fn repair_names_what_the_leftover_cannot_replace() {
     assert_eq!(server.damage().await, damaged(2, "b"));
     assert_eq!(server.disk.names(&HOME.copy.to_string()), ["inventory", "object.a"]);
     assert_eq!(code(confirm(&server).await), Code::ObjectDamaged);
+}
+
+/// A repository renames an object when it moves to the trash.
+#[tokio::test(start_paused = true)]
+async fn repair_finds_the_contents_under_another_name() {
+    let server = server_with_leftover().await;
+    let mut client = server.client_with(Ticket { fence: generation(11), ..server.ticket(Access::Backup) }).await;
+    let (info, contents) = object("c", 10);
+    client.put(&ObjectInfo { name: "renamed".parse().unwrap(), ..info }, &contents[..]).await.unwrap();
+    server.disk.remove(&file("renamed"));
+
+    assert_eq!(repair_home(&server).await, 1);
+
+    assert_eq!(server.get("renamed", ByteRange::ALL).await.unwrap(), contents);
 }
 
 #[tokio::test(start_paused = true)]

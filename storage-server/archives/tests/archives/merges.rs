@@ -1,6 +1,6 @@
 //! Merges. The server under test has the former home; the copy on its second disk has become the home, and the two have diverged.
 
-use bursar_archives::{Pair, Source, merge, read_back};
+use bursar_archives::{Pair, Source, merge, read_back, repair};
 use bursar_domain::{archive::Size, unknown_copy::Label};
 use bursar_protocol::{Access, ArchiveRefusalCode as Code, MergeTerms, Ticket};
 
@@ -80,6 +80,36 @@ async fn object_that_the_leftover_has_lost_is_damage_of_the_home() {
         let confirmed = read_back(PAIR, Source::Local(server.target.store.clone()), &server.disk.store).await;
         assert_eq!(code(confirmed), Code::ObjectDamaged);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn file_that_returns_to_the_leftover_repairs_the_home() {
+    let server = diverged().await;
+    let path = server.disk.path(&file("late"));
+    let saved = std::fs::read(&path).unwrap();
+    server.disk.remove(&file("late"));
+    merge_leftover(&server).await;
+    std::fs::write(path, saved).unwrap();
+
+    assert_eq!(repair(PAIR, Source::Local(server.disk.store.clone()), &server.target.store).await.unwrap(), 1);
+
+    assert_eq!(server.target.store.scrub(PAIR.home.copy, None).await.unwrap(), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn leftover_whose_directory_returns_repairs_a_repository() {
+    let server = diverged().await;
+    let mut client = server.client_with(Ticket { fence: generation(11), ..server.ticket(Access::Backup) }).await;
+    let (pack, contents) = object(&format!("data.{}.5", "a".repeat(64)), 10);
+    client.put(&pack, &contents[..]).await.unwrap();
+    let directory = server.disk.path(&HOME.copy.to_string());
+    std::fs::rename(&directory, server.disk.path("away")).unwrap();
+    merge_leftover(&server).await;
+    std::fs::rename(server.disk.path("away"), &directory).unwrap();
+
+    assert_eq!(repair(PAIR, Source::Local(server.disk.store.clone()), &server.target.store).await.unwrap(), 1);
+
+    assert!(server.target.names(&PAIR.home.copy.to_string()).contains(&format!("object.{}", pack.name)));
 }
 
 #[tokio::test(start_paused = true)]

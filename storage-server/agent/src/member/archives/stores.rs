@@ -14,8 +14,10 @@ use bursar_archives::{
 };
 use bursar_domain::{
     ArchiveGuid, DestinationId, Epoch, MoveId, Projection, RepositoryName, ServerId, StorePointId,
-    archive::{AccessSummary, CopyId, Generation, Location, TicketKey},
+    archive::{AccessSummary, CopyId, Generation, Location, Report, TicketKey},
     archive_move::Route,
+    destination::DailyWindow,
+    mirror,
     repository::ClientReport,
     server::Addresses,
 };
@@ -262,5 +264,13 @@ impl MirrorHost for Stores {
     fn mirror_rate(&self) -> Option<u64> {
         let fleet = self.fleet()?;
         Some(fleet.tasks.mirror_schedule.rate_bytes_per_second? / (fleet.peers.len() as u64 + 1))
+    }
+
+    fn mirror_window(&self) -> Option<DailyWindow> {
+        self.fleet()?.tasks.mirror_schedule.window
+    }
+
+    fn report_mirror(&self, copy: CopyId, report: mirror::Report) {
+        self.reports.queue(Report::Mirror { copy, report });
     }
 }

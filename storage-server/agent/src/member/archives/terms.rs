@@ -12,7 +12,6 @@ use tracing::{info, warn};
 use super::{
     Archives,
     jobs::{Backoff, Job, JobError, repeat_report},
-    mirror_round::Round,
 };
 
 /// `may_delete` is whether the projection is confirmed. The task is started again when that changes.
@@ -81,7 +80,7 @@ async fn attempt(archives: &Archives, mut terms: Terms, may_delete: bool) -> Res
     let mut beyond_repair = BTreeSet::new();
     if has_acceptance {
         // The other copy may have come back since the last attempt. Without a mirror, this does nothing.
-        Round { archives, store: &local.store, copy }.repair().await;
+        archives.mirrors.repair_and_report(copy).await;
     }
     if terms.acceptance.is_some_and(|acceptance| acceptance.needs_other_copy) {
         match archives.mirrors.beyond_repair(copy).await {

@@ -8,8 +8,8 @@ use tracing::warn;
 
 use crate::{
     ArchiveStore,
-    layout::{LOST, OBJECT, file_name, if_found},
-    repository::{Catalogue, Stored, healing::RepairTracker},
+    repository::healing::RepairTracker,
+    state::{Catalogue, Stored},
 };
 
 pub(super) struct LostObjects {
@@ -48,19 +48,15 @@ impl ArchiveStore {
         self.read_catalogue(copy, move |catalogue| Some(LostObjects::of(catalogue, names, former))).await
     }
 
-    /// Keeps what is left of their files under another name. An expert may still read it.
     pub(super) async fn drop_lost(&self, terms: &Terms, lost: &LostObjects) -> Result<(), ArchiveRefusal> {
         let copy = terms.home.copy;
         let fence = terms.fence;
-        for mut names in lost.names.chunks(self.batch_size()).map(<[_]>::to_vec) {
-            self.in_copy(copy, move |store, folder| {
-                store.check_seal(copy, fence)?;
-                names.retain(|name| store.is_damaged(copy, name));
-                for name in &names {
-                    if_found(folder.rename(&file_name(OBJECT, name), &file_name(LOST, name)))?;
-                }
-                store.remove_objects(copy, &*folder, &names)?;
-                Ok(store.with_catalogue(copy, &*folder, |_, session| session.healing = RepairTracker::default())?)
+        for names in lost.names.chunks(self.batch_size()).map(<[_]>::to_vec) {
+            self.in_copy(copy, move |copy| {
+                copy.check_seal(fence)?;
+                copy.give_up(names)?;
+                copy.session.healing = RepairTracker::default();
+                Ok(())
             })
             .await?;
         }

@@ -3,11 +3,10 @@
 //! The read of a damaged object waits while the other copy can repair it, and is refused otherwise. A pack is the exception: restic
 //! authenticates each blob in it, so it gets what is left of the file, and can save the intact blobs.
 
-use std::ops::Range;
+use std::{collections::BTreeMap, io, ops::Range};
 
 use async_trait::async_trait;
 use bursar_domain::{archive::CopyId, repository::Access};
-use bursar_net::Folder;
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ByteRange, DATA_BYTES_MAX, ObjectKey, ObjectKind, ObjectName};
 use bytes::Bytes;
 
@@ -15,9 +14,10 @@ use super::{Gate, Pass};
 use crate::{
     ArchiveStore,
     object::ObjectReader,
-    repository::{Chunks, Contents, ENTRY_BYTES, Stored},
+    repository::{Chunks, Contents, ENTRY_BYTES, Entry},
     service::{ChunkSize, Permit},
-    store::StoreError,
+    state::Stored,
+    store::{LockedCopy, StoreError},
 };
 
 /// Longer listings need a permit. Those of locks are never longer, so they never wait.
@@ -33,29 +33,22 @@ enum Found<T> {
 }
 
 impl Gate {
-    fn find(&self, folder: &dyn Folder, pass: &Pass, key: ObjectKey) -> Result<(Stored, u64), StoreError> {
-        let found = self.store().with_catalogue(self.copy, folder, |catalogue, _| catalogue.find(key, pass.at()))?;
-        Ok(found.ok_or_else(|| Code::ObjectNotFound.because(format!("{key} does not exist")))?)
-    }
-
     pub(super) async fn stat(&self, key: ObjectKey) -> Result<Contents, ArchiveRefusal> {
-        self.enter(move |gate, folder, pass| Ok(Contents::without_data(gate.find(folder, &pass, key)?.1))).await
+        self.enter(move |_, copy, pass| Ok(Contents::without_data(find(copy, &pass, key)?.1))).await
     }
 
     pub(super) async fn list(&self, kind: ObjectKind) -> Result<Contents, ArchiveRefusal> {
         let list = async |entries_max| {
-            let list = move |gate: &Self, folder: &dyn Folder, pass: Pass| {
+            let list = move |gate: &Self, copy: &mut LockedCopy<'_>, pass: Pass| {
                 // `restic check` compares this listing with the index, and reads no pack.
                 if kind == ObjectKind::Data && entries_max == SHORT_LISTING_MAX {
-                    gate.store().notice_vanished(gate.copy, folder);
+                    copy.notice_vanished();
                 }
-                Ok(gate.store().with_catalogue(gate.copy, folder, |catalogue, session| {
-                    session.healing.listed(catalogue, kind);
-                    if let Some(fence) = gate.fence(&pass, catalogue, &session.runs) {
-                        session.runs.listed(kind, fence);
-                    }
-                    catalogue.list(kind, pass.at(), entries_max)
-                })?)
+                copy.with_session(|session, catalogue| session.healing.listed(catalogue, kind));
+                if let Some(fence) = gate.fence(&pass, copy) {
+                    copy.session.runs.listed(kind, fence);
+                }
+                Ok(gate.encode_listing(copy, &pass, kind, entries_max)?)
             };
             self.enter(list).await
         };
@@ -68,6 +61,43 @@ impl Gate {
         };
         let length = entries.len() as u64;
         Ok(Contents { size: length, length, chunks: Box::new(Listing { entries: entries.into(), _permit: permit }) })
+    }
+
+    /// `None` if there are more than `entries_max`.
+    fn encode_listing(
+        &self,
+        copy: &LockedCopy<'_>,
+        pass: &Pass,
+        kind: ObjectKind,
+        entries_max: usize,
+    ) -> io::Result<Option<Vec<u8>>> {
+        let remains = if kind == ObjectKind::Data { self.remains_of_packs(copy)? } else { BTreeMap::new() };
+        let mut listing = Vec::new();
+        for (index, (stored, size)) in copy.catalogue().list(kind, pass.at()).enumerate() {
+            if index == entries_max {
+                return Ok(None);
+            }
+            Entry { id: stored.key.id, size: remains.get(&stored).copied().unwrap_or(size) }.encode(&mut listing);
+        }
+        Ok(Some(listing))
+    }
+
+    /// The bytes that are left of the damaged packs which no repair is about to replace. With these sizes, a missing or truncated
+    /// pack fails `restic check` and stops a prune, as in a plain directory.
+    fn remains_of_packs(&self, copy: &LockedCopy<'_>) -> io::Result<BTreeMap<Stored, u64>> {
+        let mut remains = BTreeMap::new();
+        for name in copy.damaged_names() {
+            if let Some(pack) = Stored::parse(&name).filter(|stored| stored.kind() == ObjectKind::Data)
+                && !(self.has_other_copy() && self.store().is_repair_pending(self.copy, &name))
+            {
+                remains.insert(pack, copy.stored_bytes(&name)?.unwrap_or(0));
+            }
+        }
+        Ok(remains)
+    }
+
+    fn has_other_copy(&self) -> bool {
+        self.repositories.0.host.has_other_copy(self.copy)
     }
 
     pub(super) async fn get(&self, key: ObjectKey, range: ByteRange) -> Result<Contents, ArchiveRefusal> {
@@ -96,24 +126,23 @@ impl Gate {
         range: ByteRange,
         verified: Option<ObjectName>,
     ) -> Result<Found<Contents>, ArchiveRefusal> {
-        let open = move |gate: &Self, folder: &dyn Folder, pass: Pass| {
-            let store = gate.store();
+        let open = move |gate: &Self, copy: &mut LockedCopy<'_>, pass: Pass| {
             if key.kind == ObjectKind::Locks && pass.credential.restriction.is_some() {
-                store.with_catalogue(gate.copy, folder, |_, session| session.runs.lock_read())?;
+                copy.session.runs.lock_read();
             }
-            let name = gate.find(folder, &pass, key)?.0.name();
-            let Ok(reader) = store.open_checked(gate.copy, folder, &name, ObjectReader::open)? else {
+            let name = find(copy, &pass, key)?.0.name();
+            let Ok(reader) = copy.open_checked(&name, ObjectReader::open)? else {
                 return Ok(Found::Suspect(name));
             };
-            if store.is_damaged(gate.copy, &name) {
+            if copy.is_damaged(&name) {
                 return Ok(if key.kind == ObjectKind::Data { Found::DamagedPack(name) } else { Found::Suspect(name) });
             }
             let part = part_of(key, range, reader.info.size)?;
             let is_unchecked = part != (0..reader.info.size) && verified.as_ref() != Some(&name);
-            if is_unchecked && store.note_range(gate.copy, &name, part) {
+            if is_unchecked && copy.store.note_range(copy.id, &name, part) {
                 return Ok(Found::Suspect(name));
             }
-            gate.select(folder, &pass, key, range, reader).map(Found::Usable)
+            gate.select(copy, &pass, key, range, reader).map(Found::Usable)
         };
         let reader = match self.enter(open).await? {
             Found::Usable(reader) => reader,
@@ -136,7 +165,7 @@ impl Gate {
         refusal: ArchiveRefusal,
     ) -> Result<Contents, ArchiveRefusal> {
         let store = self.store();
-        if self.repositories.0.host.has_other_copy(self.copy) && store.awaits_repair(self.copy, name) {
+        if self.has_other_copy() && store.awaits_repair(self.copy, name) {
             return Err(Code::ServerBusy.because(format!("{key} is damaged, and is being repaired from the other copy")));
         }
         let reader = match key.kind {
@@ -144,13 +173,13 @@ impl Gate {
             _ => store.open_behind_header(self.copy, name).await?,
         };
         let Some(reader) = reader else { return Err(if store.is_damaged(self.copy, name) { refusal } else { changed() }) };
-        self.download(self.enter(move |gate, folder, pass| gate.select(folder, &pass, key, range, reader)).await?).await
+        self.download(self.enter(move |gate, copy, pass| gate.select(copy, &pass, key, range, reader)).await?).await
     }
 
     /// Limits a reader to the range, and records the read.
     fn select(
         &self,
-        folder: &dyn Folder,
+        copy: &mut LockedCopy<'_>,
         pass: &Pass,
         key: ObjectKey,
         range: ByteRange,
@@ -164,7 +193,7 @@ impl Gate {
         if key.kind == ObjectKind::Data {
             self.record_access(pass, Some(key), None);
             if pass.credential.access == Access::Backup && !pass.terms.refuses_deletions {
-                self.store().with_catalogue(self.copy, folder, |_, session| session.read_bytes += length)?;
+                copy.session.read_bytes += length;
             }
         }
         Ok(reader)
@@ -180,6 +209,10 @@ impl Gate {
         download.first = download.next().await?;
         Ok(Contents { size, length, chunks: Box::new(download) })
     }
+}
+
+fn find(copy: &LockedCopy<'_>, pass: &Pass, key: ObjectKey) -> Result<(Stored, u64), ArchiveRefusal> {
+    copy.catalogue().find(key, pass.at()).ok_or_else(|| Code::ObjectNotFound.because(format!("{key} does not exist")))
 }
 
 fn part_of(key: ObjectKey, range: ByteRange, size: u64) -> Result<Range<u64>, ArchiveRefusal> {

@@ -11,7 +11,7 @@ use bursar_protocol::{ArchiveRefusal, ObjectKind, ObjectName};
 
 use crate::{
     ArchiveStore,
-    repository::{Catalogue, Stored},
+    state::{Catalogue, Stored},
 };
 
 /// The most objects that one job changes, so that the requests of clients get the lock in between.
@@ -22,7 +22,7 @@ impl ArchiveStore {
     /// read would keep it from restoring anything.
     pub async fn roll_back(&self, terms: &Terms, to: Timestamp, now: Timestamp) -> Result<(), ArchiveRefusal> {
         let (copy, last_deletion) = (terms.home.copy, terms.last_deletion);
-        let plan = move |catalogue: &mut Catalogue| {
+        let plan = move |catalogue: &Catalogue| {
             let deleted = catalogue.next_time(now, last_deletion);
             let (locks, objects): (Vec<_>, Vec<_>) = catalogue.all().partition(|stored| stored.kind() == ObjectKind::Locks);
             let added = objects.iter().filter(|stored| stored.deleted.is_none() && stored.arrived > to);
@@ -38,9 +38,9 @@ impl ArchiveStore {
         self.remove_all(terms, &locks).await?;
         for batch in renames.chunks(self.batch_size()) {
             let (fence, batch): (_, Vec<_>) = (terms.fence, batch.iter().map(|(from, to)| (from.name(), to.name())).collect());
-            self.in_copy(copy, move |store, folder| {
-                store.check_seal(copy, fence)?;
-                Ok(store.rename_objects(copy, &*folder, &batch)?)
+            self.in_copy(copy, move |copy| {
+                copy.check_seal(fence)?;
+                Ok(copy.rename(batch)?)
             })
             .await?;
             bursar_net::point!("repository.rollback.renamed");
@@ -64,19 +64,15 @@ impl ArchiveStore {
     }
 
     pub async fn usage(&self, terms: &Terms) -> Result<Usage, ArchiveRefusal> {
-        let (copy, accepted_until) = (terms.home.copy, terms.accepted_until);
-        self.in_copy(copy, move |store, folder| {
-            Ok(store
-                .with_catalogue(copy, &*folder, |catalogue, session| catalogue.usage(accepted_until, session.needed_quota))?)
-        })
-        .await
+        let accepted_until = terms.accepted_until;
+        self.in_copy(terms.home.copy, move |copy| Ok(copy.catalogue().usage(accepted_until, copy.session.needed_quota))).await
     }
 
     /// Verifies the objects that stay although another one with their key expires. That may be the last chance to repair them.
     async fn check_remaining_twins(&self, terms: &Terms) -> Result<(), ArchiveRefusal> {
         let copy = terms.home.copy;
         let horizon = terms.trash_horizon;
-        let find = move |catalogue: &mut Catalogue| {
+        let find = move |catalogue: &Catalogue| {
             let expired = catalogue.all().filter(|stored| stored.is_expired(horizon));
             let twins = expired.flat_map(|stored| catalogue.with_key(stored.key)).map(|(twin, _)| twin);
             twins.filter(|twin| !twin.is_expired(horizon)).map(Stored::name).collect()
@@ -108,9 +104,9 @@ impl ArchiveStore {
         let (copy, fence) = (terms.home.copy, terms.fence);
         for batch in objects.chunks(self.batch_size()) {
             let names: Vec<ObjectName> = batch.iter().copied().map(Stored::name).collect();
-            self.in_copy(copy, move |store, folder| {
-                store.check_seal(copy, fence)?;
-                Ok(store.remove_objects(copy, &*folder, &names)?)
+            self.in_copy(copy, move |copy| {
+                copy.check_seal(fence)?;
+                Ok(copy.remove(names)?)
             })
             .await?;
         }
@@ -120,8 +116,8 @@ impl ArchiveStore {
     pub(super) async fn read_catalogue<T: Send + 'static>(
         &self,
         copy: CopyId,
-        read: impl FnOnce(&mut Catalogue) -> T + Send + 'static,
+        read: impl FnOnce(&Catalogue) -> T + Send + 'static,
     ) -> Result<T, ArchiveRefusal> {
-        self.in_copy(copy, move |store, folder| Ok(store.with_catalogue(copy, &*folder, |catalogue, _| read(catalogue))?)).await
+        self.in_copy(copy, move |copy| Ok(read(copy.catalogue()))).await
     }
 }

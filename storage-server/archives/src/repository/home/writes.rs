@@ -10,15 +10,15 @@ use bursar_domain::{
     repository::{Access, ClientReport},
     store_point::Quota,
 };
-use bursar_net::Folder;
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectKey, ObjectKind};
 use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::{Gate, Pass};
 use crate::{
-    repository::{Catalogue, Chunks, Contents, Session, Stored, quota::Room},
-    store::{Limits, Priority, StoreError, StreamedUpload},
+    repository::{Chunks, Contents, quota::Room},
+    state::Stored,
+    store::{Limits, LockedCopy, Priority, StoreError, StreamedUpload},
 };
 
 /// A request that waits for the data of its client.
@@ -55,10 +55,8 @@ impl Gate {
         }
     }
 
-    fn check_restriction(&self, folder: &dyn Folder, pass: &Pass, key: ObjectKey) -> Result<(), StoreError> {
-        let checked = self.store().with_catalogue(self.copy, folder, |catalogue, session| {
-            self.fence(pass, catalogue, &session.runs).map_or(Ok(()), |fence| session.runs.check_write(fence, key))
-        })?;
+    fn check_restriction(&self, copy: &mut LockedCopy<'_>, pass: &Pass, key: ObjectKey) -> Result<(), StoreError> {
+        let checked = self.fence(pass, copy).map_or(Ok(()), |fence| copy.session.runs.check_write(fence, key));
         let Err(fenced) = checked else { return Ok(()) };
         if let Some(finding) = fenced.finding {
             self.report(pass, finding);
@@ -67,10 +65,16 @@ impl Gate {
     }
 
     /// Checks that an object of this size may be put. Returns how large it could be, and its name if it exists.
-    fn admit(&self, folder: &dyn Folder, pass: &Pass, key: ObjectKey, size: u64) -> Result<(Room, Option<Stored>), StoreError> {
+    fn admit(
+        &self,
+        copy: &mut LockedCopy<'_>,
+        pass: &Pass,
+        key: ObjectKey,
+        size: u64,
+    ) -> Result<(Room, Option<Stored>), StoreError> {
         self.check_write(pass, key, Access::can_add)?;
-        self.check_restriction(folder, pass, key)?;
-        let admitted = self.store().with_catalogue(self.copy, folder, |catalogue, session| {
+        self.check_restriction(copy, pass, key)?;
+        let admitted = copy.with_session(|session, catalogue| {
             let existing = catalogue.find(key, None).map(|(stored, _)| stored);
             let room = match existing {
                 Some(_) => Room::of_repetition(key.kind),
@@ -78,30 +82,28 @@ impl Gate {
             };
             session.needed_quota = room.needed_quota(size).or(session.needed_quota);
             room.check(size).map(|()| (room, existing))
-        })?;
+        });
         Ok(admitted.inspect_err(|_| self.store().note_usage(self.copy))?)
     }
 
     pub(super) async fn begin_put(self, key: ObjectKey, size: Option<u64>) -> Result<Write, ArchiveRefusal> {
         let begun = Instant::now();
         self.store().prepare_for(self.hosted.quota).await?;
-        let begin = move |gate: &Self, folder: &dyn Folder, pass: Pass| {
+        let begin = move |gate: &Self, copy: &mut LockedCopy<'_>, pass: Pass| {
             if key.kind == ObjectKind::Locks && pass.at().is_some() {
                 return Ok(Step::DiscardLock);
             }
-            let (room, existing) = gate.admit(folder, &pass, key, size.unwrap_or(0))?;
+            let (room, existing) = gate.admit(copy, &pass, key, size.unwrap_or(0))?;
             let priority = match key.kind {
                 ObjectKind::Locks => Priority::Lock,
                 ObjectKind::Index => Priority::Index,
-                ObjectKind::Data if gate.store().with_catalogue(gate.copy, folder, |_, session| session.has_deleted)? => {
-                    Priority::Repack
-                }
+                ObjectKind::Data if copy.session.has_deleted => Priority::Repack,
                 _ => Priority::Backup,
             };
             // Without a lock, a full repository could be neither restored nor pruned.
             let quota = if key.kind == ObjectKind::Locks || existing.is_some() { Quota::Unlimited } else { gate.hosted.quota };
             let limits = Limits { quota, reserve_percent: pass.terms.reserve_percent, priority };
-            let upload = Box::new(gate.store().begin_streamed(gate.copy, folder, size.unwrap_or(0), limits)?);
+            let upload = Box::new(copy.begin_streamed(size.unwrap_or(0), limits)?);
             Ok(Step::Put { upload, room })
         };
         let step = self.enter(begin).await?;
@@ -132,85 +134,77 @@ impl Gate {
         let size = received.bytes;
         if let Err(refusal) = room.check(size) {
             // This records the refusal for the alert.
-            return Err(self
-                .enter(move |gate, folder, pass| gate.admit(folder, &pass, key, size))
-                .await
-                .err()
-                .unwrap_or(refusal));
+            return Err(self.enter(move |gate, copy, pass| gate.admit(copy, &pass, key, size)).await.err().unwrap_or(refusal));
         }
         let expected = Some(key.id).filter(|_| key.kind != ObjectKind::Config);
         let upload = self.store().finish_streamed(upload, chunk, expected).await?;
-        let commit = move |gate: &Self, folder: &dyn Folder, pass: Pass| {
-            let (store, (_, existing)) = (gate.store(), gate.admit(folder, &pass, key, size)?);
-            if key.kind == ObjectKind::Locks {
-                store.update_merge_marker(gate.copy, folder, pass.terms.fence)?;
-            }
-            let stored = store.with_catalogue(gate.copy, folder, |catalogue, session| {
-                session.recent_puts.record(key, begun);
-                if key.kind == ObjectKind::Snapshots {
-                    (session.has_deleted, session.needed_quota) = (false, None);
-                }
-                existing.unwrap_or(Stored {
-                    key,
-                    arrived: catalogue.next_time(gate.now(), pass.terms.last_deletion),
-                    deleted: None,
-                })
-            })?;
-            if matches!(key.kind, ObjectKind::Config | ObjectKind::Snapshots) {
-                store.note_usage(gate.copy);
-            }
-            store.commit_streamed(folder, upload, stored.name(), pass.terms.fence)?;
-            if key.kind == ObjectKind::Snapshots {
-                // A backup reads none of the packs that it refers to.
-                store.notice_vanished(gate.copy, folder);
-            }
-            if pass.terms.loss.is_some() {
-                store.with_catalogue(gate.copy, folder, |catalogue, session| session.healing.stored(catalogue, stored))?;
-            }
-            if key.kind == ObjectKind::Locks {
-                let can_write = pass.credential.access.can_add();
-                store.with_catalogue(gate.copy, folder, |_, session| session.runs.lock_stored(key.id, can_write))?;
-                gate.report_locks(folder)?;
-            }
-            Ok(())
-        };
-        self.enter(commit).await
+        self.enter(move |gate, copy, pass| gate.commit_put(copy, &pass, key, begun, upload)).await
     }
 
-    fn note_lock_deletion(&self, folder: &dyn Folder, pass: &Pass, lock: ObjectKey, was_stored: bool) -> Result<(), StoreError> {
-        let deleted = |catalogue: &mut Catalogue, session: &mut Session| {
-            let fence = self.fence(pass, catalogue, &session.runs)?;
-            session.runs.lock_deleted(fence, lock.id, was_stored)
-        };
-        if let Some(finding) = self.store().with_catalogue(self.copy, folder, deleted)? {
-            self.report(pass, finding);
+    fn commit_put(
+        &self,
+        copy: &mut LockedCopy<'_>,
+        pass: &Pass,
+        key: ObjectKey,
+        begun: Instant,
+        upload: StreamedUpload,
+    ) -> Result<(), StoreError> {
+        let (_, existing) = self.admit(copy, pass, key, upload.size())?;
+        if key.kind == ObjectKind::Locks {
+            copy.update_merge_marker(pass.terms.fence)?;
+        }
+        copy.session.recent_puts.record(key, begun);
+        if key.kind == ObjectKind::Snapshots {
+            copy.session.has_deleted = false;
+            copy.session.needed_quota = None;
+        }
+        if matches!(key.kind, ObjectKind::Config | ObjectKind::Snapshots) {
+            self.store().note_usage(self.copy);
+        }
+        let arrived = copy.catalogue().next_time(self.now(), pass.terms.last_deletion);
+        let stored = existing.unwrap_or(Stored { key, arrived, deleted: None });
+        copy.commit_streamed(upload, stored.name(), pass.terms.fence)?;
+        if key.kind == ObjectKind::Snapshots {
+            // A backup reads none of the packs that it refers to.
+            copy.notice_vanished();
+        }
+        if pass.terms.loss.is_some() {
+            copy.with_session(|session, catalogue| session.healing.stored(catalogue, stored));
+        }
+        if key.kind == ObjectKind::Locks {
+            copy.session.runs.lock_stored(key.id, pass.credential.access.can_add());
+            self.report_locks(copy);
         }
         Ok(())
     }
 
+    fn note_lock_deletion(&self, copy: &mut LockedCopy<'_>, pass: &Pass, lock: ObjectKey, was_stored: bool) {
+        if let Some(fence) = self.fence(pass, copy)
+            && let Some(finding) = copy.session.runs.lock_deleted(fence, lock.id, was_stored)
+        {
+            self.report(pass, finding);
+        }
+    }
+
     /// The names that a deletion affects, if it is allowed.
-    fn deletable(&self, folder: &dyn Folder, pass: &Pass, key: ObjectKey) -> Result<Vec<Stored>, StoreError> {
-        let visible: Vec<_> = self.store().with_catalogue(self.copy, folder, |catalogue, _| {
-            catalogue.with_key(key).map(|(stored, _)| stored).filter(|stored| stored.is_visible(pass.at())).collect()
-        })?;
+    fn deletable(&self, copy: &mut LockedCopy<'_>, pass: &Pass, key: ObjectKey) -> Result<Vec<Stored>, StoreError> {
+        let with_key = copy.catalogue().with_key(key).map(|(stored, _)| stored);
+        let visible: Vec<_> = with_key.filter(|stored| stored.is_visible(pass.at())).collect();
         if !visible.is_empty() {
             self.check_write(pass, key, |access| access == Access::Backup)?;
             if key.kind != ObjectKind::Locks {
-                self.check_restriction(folder, pass, key)?;
-                self.check_knows_all_snapshots(folder, pass)?;
+                self.check_restriction(copy, pass, key)?;
+                Self::check_knows_all_snapshots(copy, pass)?;
             }
         }
         Ok(visible)
     }
 
     /// A prune lists the snapshots once, just after it has taken its lock, and deletes the packs that they do not need.
-    fn check_knows_all_snapshots(&self, folder: &dyn Folder, pass: &Pass) -> Result<(), StoreError> {
-        let began_before_merge = |catalogue: &mut Catalogue, session: &mut Session| {
-            session.is_merging || (catalogue.has_merge_marker && catalogue.has_locks())
-        };
+    fn check_knows_all_snapshots(copy: &LockedCopy<'_>, pass: &Pass) -> Result<(), StoreError> {
         let cause = if pass.terms.refuses_deletions {
             "the repository refuses deletions until its other copies are found and merged. Try again later"
-        } else if self.store().with_catalogue(self.copy, folder, began_before_merge)? {
+        } else if copy.has_run_from_before_merge() {
             "another copy was merged into the repository while it was locked. Run restic unlock, then the command again"
         } else {
             return Ok(());
@@ -219,52 +213,56 @@ impl Gate {
     }
 
     pub(super) async fn begin_delete(self, key: ObjectKey) -> Result<Write, ArchiveRefusal> {
-        self.enter(move |gate, folder, pass| gate.deletable(folder, &pass, key)).await?;
+        self.enter(move |gate, copy, pass| gate.deletable(copy, &pass, key)).await?;
         Ok(Write { gate: self, key, begun: Instant::now(), step: Step::Delete })
     }
 
     /// `age` was measured after `begun`, so the time that follows from both is never too late.
-    fn delete(&self, folder: &dyn Folder, pass: &Pass, key: ObjectKey, age: Duration, begun: Instant) -> Result<(), StoreError> {
-        let (store, copy, visible) = (self.store(), self.copy, self.deletable(folder, pass, key)?);
+    fn delete(
+        &self,
+        copy: &mut LockedCopy<'_>,
+        pass: &Pass,
+        key: ObjectKey,
+        age: Duration,
+        begun: Instant,
+    ) -> Result<(), StoreError> {
+        let visible = self.deletable(copy, pass, key)?;
         if key.kind == ObjectKind::Locks {
-            self.note_lock_deletion(folder, pass, key, !visible.is_empty())?;
+            self.note_lock_deletion(copy, pass, key, !visible.is_empty());
         }
         if visible.is_empty() {
             // A killed process may have left the deletion unsynced.
-            return Ok(folder.sync()?);
+            return Ok(copy.folder.sync()?);
         }
-        if store.with_catalogue(copy, folder, |_, session| session.recent_puts.has_one_within(key, age, begun))? {
+        if copy.session.recent_puts.has_one_within(key, age, begun) {
             return Err(Code::ServerBusy.because(format!("{key} may have been uploaded again during its deletion")).into());
         }
         bursar_net::point!("repository.delete.checked");
-        store.note_usage(copy);
+        self.store().note_usage(self.copy);
         if key.kind == ObjectKind::Locks {
-            store.remove_objects(copy, folder, &visible.into_iter().map(Stored::name).collect::<Vec<_>>())?;
-            store.with_catalogue(copy, folder, |catalogue, session| {
-                if !catalogue.has_locks() {
-                    session.read_bytes = 0;
-                }
-            })?;
-            self.report_healing(folder, pass, key.kind)?;
-            return self.report_locks(folder);
+            copy.remove(visible.into_iter().map(Stored::name).collect())?;
+            if !copy.catalogue().has_locks() {
+                copy.session.read_bytes = 0;
+            }
+            self.report_healing(copy, pass, key.kind);
+            self.report_locks(copy);
+            return Ok(());
         }
-        let renames: Vec<_> = store.with_catalogue(copy, folder, |catalogue, session| {
-            (session.has_deleted, session.needed_quota) = (true, None);
-            let deleted = catalogue.next_time(self.now(), pass.terms.last_deletion);
-            visible.into_iter().map(|stored| (stored.name(), catalogue.in_trash(stored, deleted).name())).collect()
-        })?;
-        store.rename_objects(copy, folder, &renames)?;
+        copy.session.has_deleted = true;
+        copy.session.needed_quota = None;
+        let catalogue = copy.catalogue();
+        let deleted = catalogue.next_time(self.now(), pass.terms.last_deletion);
+        copy.rename(visible.into_iter().map(|stored| (stored.name(), catalogue.in_trash(stored, deleted).name())).collect())?;
         self.record_access(pass, None, Some(key));
-        self.report_healing(folder, pass, key.kind)
+        self.report_healing(copy, pass, key.kind);
+        Ok(())
     }
 
-    fn report_healing(&self, folder: &dyn Folder, pass: &Pass, deleted: ObjectKind) -> Result<(), StoreError> {
-        let Some(loss) = pass.terms.loss.filter(|_| pass.terms.acceptance.is_none()) else { return Ok(()) };
-        let note = |catalogue: &mut Catalogue, session: &mut Session| session.healing.deleted(catalogue, loss, deleted);
-        if let Some(at) = self.store().with_catalogue(self.copy, folder, note)? {
+    fn report_healing(&self, copy: &mut LockedCopy<'_>, pass: &Pass, deleted: ObjectKind) {
+        let Some(loss) = pass.terms.loss.filter(|_| pass.terms.acceptance.is_none()) else { return };
+        if let Some(at) = copy.with_session(|session, catalogue| session.healing.deleted(catalogue, loss, deleted)) {
             self.repositories.0.host.report(ClientReport::IndexRepaired { copy: self.copy, at });
         }
-        Ok(())
     }
 }
 
@@ -280,7 +278,7 @@ impl Write {
             Step::DiscardLock => discard(body).await?,
             Step::Delete => {
                 let age = receive_age(body).await?;
-                gate.enter(move |gate, folder, pass| gate.delete(folder, &pass, key, age, begun)).await?;
+                gate.enter(move |gate, copy, pass| gate.delete(copy, &pass, key, age, begun)).await?;
             }
         }
         Ok(Contents::without_data(0))

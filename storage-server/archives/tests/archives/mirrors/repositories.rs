@@ -2,6 +2,7 @@
 
 mod damaged_trash;
 mod losses;
+mod work;
 
 use std::os::unix::fs::MetadataExt;
 
@@ -20,7 +21,10 @@ use bytes::Bytes;
 use ring::digest::{SHA256, digest};
 
 use super::*;
-use crate::support::signer;
+use crate::{
+    faults::{ENOSPC, Fault},
+    support::signer,
+};
 
 const NAME: RepositoryName = RepositoryName([1; 16]);
 
@@ -317,4 +321,21 @@ async fn listing_of_locks_omits_the_merge_marker() {
     let listing = sites.source.repositories.execute(&request, &mut Body(None)).await.unwrap();
     let stored = visible(&sites.source).iter().filter(|kind| *kind == "locks").count();
     assert_eq!((stored, listing.length), (2, ENTRY_BYTES));
+}
+
+#[tokio::test(start_paused = true)]
+async fn trash_expires_although_both_disks_are_full() {
+    let mut source = repositories().await.source;
+    delete(&source, put(&source, Data, "pack", 10).await).await;
+    let set = |source: &Server, fault| [&source.disk.faults, &source.disk.mirror_faults].map(|faults| faults.set(fault));
+    set(&source, Fault::WritesFail(ENOSPC));
+
+    let emptied = Terms { trash_horizon: source.clock.now(), ..terms(HOME, Access::Backup) };
+    assert_eq!(source.disk.store.expire_trash(&emptied).await.unwrap(), 1);
+
+    set(&source, Fault::None);
+    put(&source, Index, "index", 10).await;
+    source.restart();
+    assert_eq!(source.damage().await, None);
+    assert_eq!(objects(&source).len(), 1);
 }

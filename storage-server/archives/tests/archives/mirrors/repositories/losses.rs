@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use bursar_archives::Entry;
 use bursar_domain::repository::Acceptance;
 use bursar_protocol::ObjectName;
 
@@ -46,7 +47,7 @@ async fn loss_spares_an_object_that_the_mirror_has() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn loss_spares_an_object_that_vanishes_after_the_mirror_has_answered() {
+async fn loss_spares_an_object_that_vanishes_later() {
     let sites = repositories().await;
     let source = &sites.source;
     let [lost, mirrored] = mirror_two_packs(&sites).await;
@@ -75,4 +76,21 @@ async fn loss_spares_an_object_whose_file_has_come_back_to_the_mirror() {
     accept_loss(source, 7, &source.mirrors.beyond_repair(HOME.copy).await.unwrap()).await;
 
     assert_eq!(source.mirrors.repair(HOME.copy).await.unwrap(), repaired(1, &name, false));
+}
+
+#[tokio::test(start_paused = true)]
+async fn lost_pack_is_listed_with_the_bytes_that_are_left() {
+    let source = repositories().await.source;
+    for name in ["one", "two", "three"] {
+        put(&source, Data, name, 1_000).await;
+    }
+    let [missing, truncated, _] = objects(&source).try_into().unwrap();
+    fs::File::options().write(true).open(source.disk.path(&file(&truncated))).unwrap().set_len(56 + 400).unwrap();
+    lose(&source, &missing).await;
+
+    let request = RepositoryRequest { repository: NAME, secret: secret(), operation: RepositoryOperation::List(Data) };
+    let mut listing = source.repositories.execute(&request, &mut Body(None)).await.unwrap();
+
+    let entries = listing.chunks.next().await.unwrap().unwrap();
+    assert_eq!(Vec::from_iter(Entry::all_in(&entries).unwrap().map(|entry| entry.size)), [0, 400, 1_000]);
 }

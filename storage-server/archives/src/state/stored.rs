@@ -61,15 +61,13 @@ impl Stored {
         Self::is_lasting(name) || name.as_str().starts_with("config.")
     }
 
-    /// Whether only a repository has such a name. People also name an object `config.2024`, but a time has 13 digits.
+    /// Whether only a repository has such a name. People also name an object `config.2024`.
     pub(crate) fn is_of_repository(name: &ObjectName) -> bool {
-        Self::parse(name).is_some_and(|stored| stored.key != ObjectKey::CONFIG || stored.arrived.0.to_string().len() == 13)
+        Self::parse(name).is_some_and(|stored| stored.key != ObjectKey::CONFIG || begins_with_time(&stored.arrived.0.to_string()))
     }
 
     /// Whether a person or a tool has derived the name from that of an object, as in `data.ID.TIME.bak`.
     pub(crate) fn is_derived(name: &ObjectName) -> bool {
-        // A time has 13 digits, unlike a year or a number that people would choose.
-        let begins_with_time = |text: &str| text.bytes().take_while(u8::is_ascii_digit).count() == 13;
         let rest = match name.as_str().splitn(3, '.').collect::<Vec<_>>()[..] {
             ["config", time, ..] => time,
             [kind, id, rest] if ObjectKey::parse(kind, id).is_some() => rest,
@@ -90,4 +88,9 @@ impl Stored {
             Some(at) => self.kind() != ObjectKind::Locks && self.arrived <= at && self.deleted.is_none_or(|deleted| deleted > at),
         }
     }
+}
+
+/// A time has 13 digits, unlike a year or a number that people would choose.
+fn begins_with_time(text: &str) -> bool {
+    text.bytes().take_while(u8::is_ascii_digit).count() == 13
 }

@@ -9,12 +9,12 @@ use std::{
     time::Duration,
 };
 
-use bursar_archives::{ArchiveStore, ChangedCopies, ClientError};
 use bursar_domain::{
     StorePointId, Timestamp,
-    archive::{CopyId, Location, Report},
+    archive::{CopyId, Location},
     mirror::{self, Progress, Role},
 };
+use bursar_macros::boxed;
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use tokio::{
     sync::watch,
@@ -23,9 +23,10 @@ use tokio::{
 use tracing::{debug, warn};
 
 use super::{
-    Archives,
-    mirror_round::{Needs, Outcome, Round, WINDOW_INTERVAL},
+    Mirrors,
+    round::{Needs, Outcome, Round, WINDOW_INTERVAL},
 };
+use crate::{ArchiveStore, ChangedCopies, ClientError};
 
 /// Concurrent rounds on a store point. Passes and rebuilds can take days, so they leave room for repairs and checks.
 const ROUNDS_MAX: usize = 16;
@@ -42,43 +43,49 @@ const REPAIR_BACKOFF_MAX: Duration = Duration::from_secs(10 * 60);
 /// An error is reported after this many failed rounds in a row. The two servers get a new link at slightly different times.
 const FAILURES_TO_REPORT: u32 = 5;
 
-pub(super) async fn run(
-    archives: &Archives,
-    id: StorePointId,
-    store: &ArchiveStore,
-    mut damage_found: watch::Receiver<()>,
-) -> Infallible {
-    while let Err(error) = archives.stores.links.load().await {
-        warn!(%error, "cannot read the links of mirrored archives, retrying");
-        sleep(BACKOFF_MAX).await;
-    }
-    let mut scheduler =
-        Scheduler { archives, store, active: BTreeMap::new(), queue: BTreeSet::new(), parked: BTreeSet::new(), transfers: 0 };
-    let links = archives.stores.links.all().into_iter().filter(|link| link.own.store_point == id);
-    scheduler.note(ChangedCopies { unchecked: links.map(|link| link.own.copy).collect(), written: BTreeSet::new() });
-    let mut rounds = FuturesUnordered::new();
-    loop {
-        if scheduler.transfers < TRANSFERS_MAX {
-            scheduler.queue.extend(scheduler.parked.pop_first());
+impl Mirrors {
+    /// Keeps the sources and mirrors of one store point up to date. `damage_found` changes when the store has new damage.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn run(&self, id: StorePointId, store: &ArchiveStore, mut damage_found: watch::Receiver<()>) -> Infallible {
+        while let Err(error) = self.0.links.load().await {
+            warn!(%error, "cannot read the links of mirrored archives, retrying");
+            sleep(BACKOFF_MAX).await;
         }
-        let next = scheduler.queue.first().map(|(due, _)| *due).filter(|_| rounds.len() < ROUNDS_MAX);
-        tokio::select! {
-            biased;
-            // First, so that the end of a round sees the changes during it.
-            changed = store.changed_copies() => scheduler.note(changed),
-            Some((started, outcome)) = rounds.next() => scheduler.finish(started, outcome),
-            Ok(()) = damage_found.changed() => store.known_damage().into_keys().for_each(|copy| scheduler.note_damage(copy)),
-            () = sleep_until(next.unwrap_or_else(Instant::now)), if next.is_some() => {
-                rounds.extend(scheduler.start().map(|started| async move {
-                    (started, Round { archives, store, copy: started.copy }.run(started.role, started.needs).await)
-                }));
+        let mut scheduler = Scheduler {
+            mirrors: self,
+            store,
+            active: BTreeMap::new(),
+            queue: BTreeSet::new(),
+            parked: BTreeSet::new(),
+            transfers: 0,
+        };
+        let links = self.0.links.all().into_iter().filter(|link| link.own.store_point == id);
+        scheduler.note(ChangedCopies { unchecked: links.map(|link| link.own.copy).collect(), written: BTreeSet::new() });
+        let mut rounds = FuturesUnordered::new();
+        loop {
+            if scheduler.transfers < TRANSFERS_MAX {
+                scheduler.queue.extend(scheduler.parked.pop_first());
+            }
+            let next = scheduler.queue.first().map(|(due, _)| *due).filter(|_| rounds.len() < ROUNDS_MAX);
+            tokio::select! {
+                biased;
+                // First, so that the end of a round sees the changes during it.
+                changed = store.changed_copies() => scheduler.note(changed),
+                Some((started, outcome)) = rounds.next() => scheduler.finish(started, outcome),
+                Ok(()) = damage_found.changed() => store.known_damage().into_keys().for_each(|copy| scheduler.note_damage(copy)),
+                () = sleep_until(next.unwrap_or_else(Instant::now)), if next.is_some() => {
+                    rounds.extend(scheduler.start().map(|started| async move {
+                        (started, Round { mirrors: self, store, copy: started.copy }.run(started.role, started.needs).await)
+                    }));
+                }
             }
         }
     }
 }
 
 struct Scheduler<'s> {
-    archives: &'s Archives,
+    mirrors: &'s Mirrors,
     store: &'s ArchiveStore,
     active: BTreeMap<CopyId, Activity>,
     /// The active copies without a running round.
@@ -136,12 +143,8 @@ fn backoff(failures: u32, max: Duration) -> Duration {
 }
 
 impl Scheduler<'_> {
-    fn now(&self) -> Timestamp {
-        Timestamp(self.archives.clock.now_unix_ms())
-    }
-
     fn pairing(&self, copy: CopyId) -> Option<(Role, Location)> {
-        self.archives.mirrors.link(copy)?.pairing.as_ref().map(|pairing| (pairing.role, pairing.partner))
+        self.mirrors.link(copy)?.pairing.as_ref().map(|pairing| (pairing.role, pairing.partner))
     }
 
     fn note(&mut self, ChangedCopies { written, unchecked }: ChangedCopies) {
@@ -150,7 +153,7 @@ impl Scheduler<'_> {
                 (activity.needs_check, activity.failures, activity.repair_at) = (true, 0, None);
             }
         }
-        let now = self.now();
+        let now = self.mirrors.now();
         for copy in written {
             if self.pairing(copy).is_none_or(|(role, _)| role != Role::Source) {
                 continue;
@@ -236,7 +239,7 @@ impl Scheduler<'_> {
     fn finish(&mut self, started: Started, outcome: Result<Outcome, ClientError>) {
         let Started { copy, role, partner, needs } = started;
         self.transfers -= usize::from(started.is_transfer());
-        let (now, has_damage) = (self.now(), self.store.has_damage(copy));
+        let (now, has_damage) = (self.mirrors.now(), self.store.has_damage(copy));
         let Some(activity) = self.active.get_mut(&copy) else { return };
         let before = activity.progress.clone();
         activity.failures = if outcome.is_ok() { 0 } else { activity.failures + 1 };
@@ -288,7 +291,7 @@ impl Scheduler<'_> {
 
     fn report(&self, copy: CopyId) {
         if let Some(activity) = self.active.get(&copy) {
-            self.archives.reports.queue(Report::Mirror { copy, report: mirror::Report::Progress(activity.progress.clone()) });
+            self.mirrors.0.host.report_mirror(copy, mirror::Report::Progress(activity.progress.clone()));
         }
     }
 }

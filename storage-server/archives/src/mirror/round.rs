@@ -1,18 +1,18 @@
 //! One round of work on a source or a mirror: a repair if the copy is damaged, and then what its role requires.
 
-use std::{future::pending, time::Duration};
+use std::time::Duration;
 
-use bursar_archives::{ArchiveStore, ClientError, Repaired};
 use bursar_domain::{
-    Timestamp,
-    archive::{CopyId, Report},
+    archive::CopyId,
     mirror::{self, Role},
 };
+use bursar_macros::boxed;
 use bursar_protocol::{ArchiveRefusalCode as Code, Comparison};
 use tokio::time::sleep;
 use tracing::{debug, info, warn};
 
-use super::Archives;
+use super::{Mirrors, Repaired};
+use crate::{ArchiveStore, ClientError};
 
 /// How often a round or a waiting copy looks at the time window.
 pub(super) const WINDOW_INTERVAL: Duration = Duration::from_secs(5);
@@ -44,16 +44,16 @@ pub(super) enum Outcome {
 }
 
 pub(super) struct Round<'r> {
-    pub archives: &'r Archives,
+    pub mirrors: &'r Mirrors,
     pub store: &'r ArchiveStore,
     pub copy: CopyId,
 }
 
 impl Round<'_> {
     pub(super) async fn run(&self, role: Role, needs: Needs) -> Result<Outcome, ClientError> {
-        let (mirrors, copy) = (&self.archives.mirrors, self.copy);
+        let Self { mirrors, copy, .. } = *self;
         if needs.repair {
-            self.repair().await;
+            mirrors.repair_and_report(copy).await;
         }
         match role {
             Role::Mirror if needs.check => mirrors.announce(copy).await.map(|()| Outcome::Done),
@@ -61,7 +61,7 @@ impl Round<'_> {
                 self.store.create(copy).await?;
                 mirrors.take_back(copy).await?;
                 bursar_net::point!("mirror.rebuilt");
-                self.report(mirror::Report::Rebuilt);
+                mirrors.0.host.report_mirror(copy, mirror::Report::Rebuilt);
                 Ok(Outcome::Rebuilt)
             }
             Role::Source if needs.check => {
@@ -78,7 +78,7 @@ impl Round<'_> {
     }
 
     async fn pass(&self) -> Result<Outcome, ClientError> {
-        let (mirrors, copy) = (&self.archives.mirrors, self.copy);
+        let Self { mirrors, copy, .. } = *self;
         let mut comparison = mirrors.send(copy).await?;
         if comparison == Comparison::SourceLacksObjects {
             warn!(%copy, "the mirror has objects that its source has lost, taking them back");
@@ -95,35 +95,28 @@ impl Round<'_> {
     }
 
     async fn window_closed(&self) {
-        loop {
-            let Some(fleet) = self.archives.stores.fleet() else { return pending().await };
-            let now = Timestamp(self.archives.clock.now_unix_ms());
-            if fleet.tasks.mirror_schedule.window.is_some_and(|window| !window.includes(now)) {
-                return;
-            }
-            drop(fleet);
+        while self.mirrors.0.host.mirror_window().is_none_or(|window| window.includes(self.mirrors.now())) {
             sleep(WINDOW_INTERVAL).await;
         }
     }
+}
 
+impl Mirrors {
     /// The ledger raises the alert if the repair is stuck, or makes no progress for a while.
-    pub(super) async fn repair(&self) {
-        let copy = self.copy;
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn repair_and_report(&self, copy: CopyId) {
         for _ in 0..REPAIR_ATTEMPTS_MAX {
-            match self.archives.mirrors.repair(copy).await {
+            match self.repair(copy).await {
                 Ok(Repaired { objects, is_stuck }) => {
                     if let Some(objects) = &objects {
                         info!(%copy, objects = objects.count, "repaired objects from the other copy");
                     }
-                    return self.report(mirror::Report::Repair { repaired: objects, is_stuck });
+                    return self.0.host.report_mirror(copy, mirror::Report::Repair { repaired: objects, is_stuck });
                 }
                 Err(error) if error.code() == Some(Code::ObjectDamaged) => {}
                 Err(error) => return debug!(%copy, %error, "cannot repair from the other copy, retrying"),
             }
         }
-    }
-
-    fn report(&self, report: mirror::Report) {
-        self.archives.reports.queue(Report::Mirror { copy: self.copy, report });
     }
 }

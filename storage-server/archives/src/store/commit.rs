@@ -1,0 +1,280 @@
+//! The only way in which the objects of a complete copy change.
+//!
+//! ```text
+//! record what leaves ──> rename the files ──> sync the directory ──> record what has arrived ──> update the account
+//! ```
+//!
+//! A crash between two steps leaves at most files without entries, which the next [audit](super::audit) adds. So a new object
+//! needs no sync of its record. An entry without its file would be damage. Only a removal on two full disks risks that.
+
+use std::io;
+
+use bursar_net::Folder;
+use bursar_protocol::{ObjectInfo, ObjectName};
+use tracing::warn;
+
+use super::{
+    LockedCopy,
+    collector::Temporary,
+    integrity::{remove_damage_record, write_damage_record},
+    inventories::Durability,
+};
+use crate::{
+    layout::{OBJECT, file_name, if_found, is_full},
+    state::{Change, Entry, Stored},
+};
+
+pub(super) enum Edit {
+    /// Adds an object, or replaces its file.
+    Put(NewFile),
+    /// Like `Put`, but another copy still has the contents. The object stays damaged until its new file is durable.
+    Repair(NewFile),
+    /// The copy should have this object, but has no intact file of it.
+    Expect(ObjectName, Entry),
+    /// The new name must be free. A damaged object stays damaged, also in the trash: a rollback can bring back a snapshot that needs it.
+    Rename { from: ObjectName, to: ObjectName },
+    /// Only for the [collector](super::collector).
+    Remove(ObjectName),
+}
+
+/// A complete and synced file in the directory of the copy.
+pub(super) struct NewFile {
+    pub(super) file: String,
+    pub(super) object: ObjectInfo,
+}
+
+#[derive(Default)]
+struct Steps {
+    /// They are durable before any file changes.
+    ahead: Vec<Change>,
+    renames: Vec<FileRename>,
+    behind: Vec<Change>,
+    /// Whether an audit could not derive `behind` from the files, because an entry gets another hash or a header may be damaged.
+    must_sync_behind: bool,
+    /// The files of removed objects. They are renamed first, because a removal whose sync has failed can be neither undone nor
+    /// repeated.
+    garbage: Vec<Temporary>,
+    /// The names that lose their former file, and with it their damage.
+    replaced: Vec<ObjectName>,
+    /// The names that get the damage of another name.
+    inherit_damage: Vec<ObjectName>,
+    expected: Vec<ObjectName>,
+}
+
+struct FileRename {
+    from: String,
+    to: String,
+    purpose: Purpose,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Add,
+    /// It cannot be undone, because the former file is gone.
+    Overwrite,
+    Repair,
+    Rename,
+    Remove,
+}
+
+impl LockedCopy<'_> {
+    /// See [`Edit::Rename`]. It skips the objects that do not exist.
+    pub(crate) fn rename(&mut self, renames: Vec<(ObjectName, ObjectName)>) -> io::Result<()> {
+        self.commit(renames.into_iter().map(|(from, to)| Edit::Rename { from, to }).collect())
+    }
+
+    /// After an error, each edit may or may not have taken effect.
+    pub(super) fn commit(&mut self, edits: Vec<Edit>) -> io::Result<()> {
+        if edits.is_empty() {
+            return Ok(());
+        }
+        let only_removes = edits.iter().all(|edit| matches!(edit, Edit::Remove(_)));
+        let mut steps = Steps::default();
+        for edit in edits {
+            self.plan(edit, &mut steps)?;
+        }
+        let written = if only_removes { self.write_removals(&steps) } else { self.write(&steps) };
+        written.inspect_err(|_| self.is_state_current = false)?;
+        self.publish(&steps);
+        for temporary in steps.garbage {
+            temporary.remove(&*self.folder);
+        }
+        // If it fails, the next change retries.
+        if self.must_rewrite_inventory()
+            && let Err(error) = self.audit()
+        {
+            warn!(copy = %self.id, %error, "cannot rewrite an inventory");
+        }
+        Ok(())
+    }
+
+    fn plan(&mut self, edit: Edit, steps: &mut Steps) -> io::Result<()> {
+        match edit {
+            Edit::Put(new) if self.state.get(&new.object.name).is_none() => self.plan_install(new, Purpose::Add, steps),
+            Edit::Put(new) => self.plan_install(new, Purpose::Overwrite, steps),
+            Edit::Repair(new) => self.plan_install(new, Purpose::Repair, steps),
+            Edit::Expect(name, entry) => {
+                if self.stored_bytes(&name)?.is_some() {
+                    // With a complete entry and a file, no audit would see the damage.
+                    write_damage_record(&*self.folder, &name);
+                }
+                steps.ahead.push(Change::Put(name.clone(), entry));
+                steps.expected.push(name);
+            }
+            Edit::Rename { from, to } => self.plan_rename(from, to, steps)?,
+            Edit::Remove(name) => self.plan_removal(name, steps)?,
+        }
+        Ok(())
+    }
+
+    fn plan_install(&self, NewFile { file, object }: NewFile, purpose: Purpose, steps: &mut Steps) {
+        let entry = Entry::from(&object);
+        let former = self.state.get(&object.name);
+        steps.renames.push(FileRename { from: file, to: file_name(OBJECT, &object.name), purpose });
+        if former != Some(entry) {
+            steps.behind.push(Change::Put(object.name.clone(), entry));
+            steps.must_sync_behind |= former.is_some();
+        }
+        if former.is_some() {
+            steps.replaced.push(object.name);
+        }
+    }
+
+    fn plan_rename(&mut self, from: ObjectName, to: ObjectName, steps: &mut Steps) -> io::Result<()> {
+        let has_file = self.examine(&from)?.is_some();
+        let Some(entry) = self.state.get(&from) else { return Ok(()) };
+        if has_file {
+            steps.renames.push(FileRename {
+                from: file_name(OBJECT, &from),
+                to: file_name(OBJECT, &to),
+                purpose: Purpose::Rename,
+            });
+            steps.behind.push(Change::Put(to.clone(), entry));
+        } else {
+            // No audit could add it.
+            steps.ahead.push(Change::Put(to.clone(), entry));
+        }
+        steps.ahead.push(Change::Delete(from.clone()));
+        if self.is_damaged(&from) {
+            steps.inherit_damage.push(to);
+            steps.must_sync_behind = true;
+        }
+        steps.replaced.push(from);
+        Ok(())
+    }
+
+    fn plan_removal(&mut self, name: ObjectName, steps: &mut Steps) -> io::Result<()> {
+        if self.stored_bytes(&name)?.is_some() {
+            let temporary = self.temporary()?;
+            steps.renames.push(FileRename {
+                from: file_name(OBJECT, &name),
+                to: temporary.name.clone(),
+                purpose: Purpose::Remove,
+            });
+            steps.garbage.push(temporary);
+        } else {
+            self.compare(&name, None)?;
+        }
+        if self.state.get(&name).is_some() {
+            steps.ahead.push(Change::Delete(name.clone()));
+        }
+        steps.replaced.push(name);
+        Ok(())
+    }
+
+    fn write(&mut self, steps: &Steps) -> io::Result<()> {
+        self.record(&steps.ahead, Durability::Immediate)?;
+        self.rename_durably(&steps.renames)?;
+        for name in steps.behind.iter().filter_map(Change::object) {
+            self.writer.unrecorded_deletions.remove(name);
+        }
+        if steps.must_sync_behind {
+            return self.record(&steps.behind, Durability::Immediate);
+        }
+        let _added_by_the_next_audit = self.record(&steps.behind, Durability::Eventual);
+        Ok(())
+    }
+
+    /// Only a removal frees space, so a full disk must not stop it.
+    fn write_removals(&mut self, steps: &Steps) -> io::Result<()> {
+        match self.record(&steps.ahead, Durability::Immediate) {
+            Err(error) if is_full(&error) => {
+                self.writer.unrecorded_deletions.extend(steps.ahead.iter().filter_map(Change::object).cloned());
+            }
+            recorded => recorded?,
+        }
+        match self.rename_durably(&steps.renames) {
+            Err(error) if is_full(&error) => {
+                for rename in &steps.renames {
+                    if_found(self.folder.remove(&rename.from))?;
+                }
+                self.folder.sync()
+            }
+            renamed => renamed,
+        }
+    }
+
+    /// Undoes the renames after an error, as far as it can. It syncs even without any, because a killed process may have left the
+    /// same ones unsynced.
+    fn rename_durably(&self, renames: &[FileRename]) -> io::Result<()> {
+        for (index, rename) in renames.iter().enumerate() {
+            rename.apply(&*self.folder).inspect_err(|_| self.undo(&renames[..index]))?;
+        }
+        self.folder.sync().inspect_err(|_| {
+            self.undo(renames);
+            self.discard_unfinished_files();
+        })
+    }
+
+    fn undo(&self, renames: &[FileRename]) {
+        for rename in renames.iter().filter(|rename| rename.purpose != Purpose::Overwrite) {
+            let _ = self.folder.rename_new(&rename.to, &rename.from);
+        }
+    }
+
+    /// The account changes at once, so that no report says in between that a damaged copy is intact.
+    fn publish(&self, steps: &Steps) {
+        for name in &steps.inherit_damage {
+            write_damage_record(&*self.folder, name);
+        }
+        let mut were_damaged = Vec::new();
+        self.change_account(|account| {
+            account.size = self.state.size();
+            account.replacements += steps.replaced.len() as u64;
+            were_damaged.extend(steps.replaced.iter().filter(|name| account.forget_damage(name)));
+            account.damaged.extend(steps.inherit_damage.iter().chain(&steps.expected).cloned());
+        });
+        for name in &were_damaged {
+            remove_damage_record(&*self.folder, name);
+        }
+        // The mirror may never have got an object that was damaged.
+        let mut changed = steps.ahead.iter().chain(&steps.behind).filter_map(Change::object).chain(were_damaged);
+        if changed.any(Stored::may_be_lasting) {
+            self.store.note_change(self.id);
+        }
+    }
+}
+
+impl FileRename {
+    fn apply(&self, folder: &dyn Folder) -> io::Result<()> {
+        let Self { from, to, purpose } = self;
+        if *purpose == Purpose::Repair {
+            let _only_if_it_is_a_directory = folder.remove_empty(to);
+        }
+        match purpose {
+            Purpose::Add | Purpose::Overwrite | Purpose::Repair => {
+                folder.rename(from, to)?;
+                bursar_net::point!("archive.put.renamed");
+            }
+            Purpose::Rename => {
+                folder.rename_new(from, to)?;
+                bursar_net::point!("repository.objects.renamed");
+            }
+            Purpose::Remove => {
+                folder.rename_new(from, to)?;
+                bursar_net::point!("archive.object.removed");
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,118 @@
+//! Lists the objects of a copy for a device, a move or a merge.
+
+use std::{collections::BTreeSet, io};
+
+use bursar_domain::{
+    archive::CopyId,
+    archive_move::{Failure, Progress, Route},
+};
+use bursar_net::Folder;
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Listing, ObjectInfo, ObjectName};
+
+use super::{ArchiveStore, LockedCopy};
+use crate::{
+    copy::{Manifest, OnDamage},
+    layout::{OBJECT, object_names},
+    object::{self, read_entry},
+    state::Entry,
+};
+
+impl ArchiveStore {
+    /// The report of a move's source once the target has verified its copy.
+    pub async fn confirm(&self, route: &Route) -> Result<Progress, ArchiveRefusal> {
+        self.confirm_with(OnDamage::Fail, route).await
+    }
+
+    /// Like [`confirm`](Self::confirm), which reports damage as a failure.
+    pub async fn confirm_with(&self, on_damage: OnDamage, route: &Route) -> Result<Progress, ArchiveRefusal> {
+        let copy = route.from.copy;
+        let manifest = match self.manifest(copy, on_damage).await {
+            Err(refusal) if refusal.code == Code::ArchiveNotHere => return Ok(Progress::Failed(Failure::SourceDamaged)),
+            listed => listed?,
+        };
+        if self.account(|accounts| accounts.seal(copy)) != Some(route.to.copy.generation) {
+            return Ok(Progress::Failed(Failure::DigestMismatch));
+        }
+        let Ok(manifest) = manifest else { return Ok(Progress::Failed(Failure::SourceDamaged)) };
+        bursar_net::point!("archive.confirm.checked");
+        Ok(Progress::Confirmed { digest: manifest.digest() })
+    }
+
+    /// The inner error is a damaged object that is not carried.
+    pub(crate) async fn manifest(
+        &self,
+        copy: CopyId,
+        on_damage: OnDamage,
+    ) -> Result<Result<Manifest, ObjectName>, ArchiveRefusal> {
+        let mut listing = self.list(copy).await?;
+        let mut has_repaired = false;
+        for name in &listing.unreadable {
+            // This records the damage, which keeps the other copy of the move from being deleted.
+            has_repaired |= self.verify(copy, name).await.is_ok();
+        }
+        if has_repaired {
+            listing = self.list(copy).await?;
+        }
+        let carries_damage = on_damage == OnDamage::Carry && !listing.unreadable.is_empty();
+        Ok(Manifest::of(listing, if carries_damage { self.list_damaged(copy).await? } else { Listing::default() }))
+    }
+
+    /// An object is listed as unreadable if its file has vanished, or is that of another object.
+    pub(crate) async fn list(&self, copy: CopyId) -> Result<Listing, ArchiveRefusal> {
+        let found = self.list_folder(self.folder_of(copy).await?).await?;
+        self.in_copy(copy, move |copy| Ok(copy.check_listing(found)?)).await
+    }
+
+    /// Objects that are put or deleted meanwhile may or may not be listed.
+    pub(crate) async fn list_folder(&self, folder: Box<dyn Folder>) -> Result<Listing, ArchiveRefusal> {
+        let (mut names, mut folder) = self.run(|_| Ok((object_names(&*folder, OBJECT)?.into_iter(), folder))).await?;
+        let mut listing = Listing::default();
+        while names.len() > 0 {
+            let page = move |store: &Self| {
+                object::list(&*folder, names.by_ref().take(store.batching().objects), &mut listing)?;
+                Ok((names, folder, listing))
+            };
+            (names, folder, listing) = self.run(page).await?;
+        }
+        Ok(listing)
+    }
+
+    /// The entries of the objects that are known to be damaged. Those that a move must not leave behind are listed as unreadable:
+    /// without a hash, no repair could follow, and a file with other contents may be their only copy.
+    pub(crate) async fn list_damaged(&self, copy: CopyId) -> Result<Listing, ArchiveRefusal> {
+        self.in_copy(copy, |copy| {
+            let mut listing = Listing::default();
+            if copy.store.has_damage(copy.id) {
+                copy.compare_files()?;
+            }
+            for (name, entry) in copy.damaged_entries() {
+                let has_other_contents = read_entry(&*copy.folder, &name)?.is_some_and(|found| found.contradicts(entry));
+                match entry.hash.filter(|_| !has_other_contents) {
+                    Some(hash) => listing.objects.push(ObjectInfo { name, size: entry.size, hash }),
+                    None => listing.unreadable.push(name),
+                }
+            }
+            Ok(listing)
+        })
+        .await
+    }
+}
+
+impl LockedCopy<'_> {
+    fn check_listing(&mut self, Listing { mut objects, unreadable }: Listing) -> io::Result<Listing> {
+        self.compare_files()?;
+        objects.retain(|object| !self.is_stray(&object.name));
+        let differs = |object: &&ObjectInfo| self.state.get(&object.name).is_some_and(|entry| entry != Entry::from(*object));
+        let mut suspects: Vec<_> = objects.iter().filter(differs).map(|object| object.name.clone()).collect();
+        suspects.retain(|name| !self.is_damaged(name));
+        if !suspects.is_empty() {
+            // Their device may have replaced them since they were listed, so the audit reads their headers again.
+            self.audit_suspects(suspects)?;
+        }
+        objects.retain(|object| !self.is_another_object(object));
+        let is_listed = |name: &ObjectName| objects.binary_search_by(|object| object.name.cmp(name)).is_ok();
+        let mut unreadable: BTreeSet<_> = unreadable.into_iter().filter(|name| !self.is_stray(name)).collect();
+        unreadable.extend(self.damaged_names().into_iter().filter(|name| !is_listed(name)));
+        Ok(Listing { objects, unreadable: unreadable.into_iter().collect() })
+    }
+}

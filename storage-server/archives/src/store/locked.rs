@@ -1,0 +1,190 @@
+//! The lock of a copy, and what only its holder may do.
+//!
+//! A job owns the lock, not the future that waits for the job. So a later job never overlaps with that of a dropped future. All
+//! methods of [`CopyLock`] and [`LockedCopy`] block.
+
+use std::{
+    collections::BTreeMap,
+    io, mem,
+    sync::{Arc, Mutex, Weak},
+};
+
+use bursar_domain::archive::CopyId;
+use bursar_net::Folder;
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectName};
+use tokio::{
+    sync::{Mutex as AsyncMutex, OwnedMutexGuard},
+    time::timeout,
+};
+
+use super::{Account, ArchiveStore, JOB_TIMEOUT, StoreError, inventories::Inventories, inventories::Writer, lock, stalled};
+use crate::{
+    layout::{self, OBJECT, file_name, if_found},
+    object::stored_bytes,
+    repository::Session,
+    state::{Catalogue, State},
+};
+
+/// A lock for each copy, which exists while it is in use.
+#[derive(Default)]
+pub(crate) struct CopyLocks(Mutex<BTreeMap<CopyId, Weak<AsyncMutex<()>>>>);
+
+impl CopyLocks {
+    pub(crate) fn of(&self, copy: CopyId) -> Arc<AsyncMutex<()>> {
+        let mut locks = lock(&self.0);
+        locks.retain(|_, lock| lock.strong_count() > 0);
+        let found = locks.get(&copy).and_then(Weak::upgrade).unwrap_or_default();
+        locks.insert(copy, Arc::downgrade(&found));
+        found
+    }
+}
+
+/// The lock of a copy, which can also be incomplete or absent.
+pub(crate) struct CopyLock {
+    pub(crate) store: ArchiveStore,
+    pub(crate) id: CopyId,
+    _guard: OwnedMutexGuard<()>,
+}
+
+/// A complete copy with its lock. It borrows the state from the store, so that a long job delays no other copy.
+pub(crate) struct LockedCopy<'l> {
+    pub(crate) store: &'l ArchiveStore,
+    pub(crate) id: CopyId,
+    pub(crate) folder: Box<dyn Folder>,
+    pub(crate) session: Session,
+    pub(super) state: State,
+    pub(super) writer: Writer,
+    /// After a change has failed halfway, the state can differ from the disks. The next job then begins with an audit.
+    pub(super) is_state_current: bool,
+}
+
+impl ArchiveStore {
+    /// Runs a job with the lock of a copy.
+    pub(crate) async fn locked<T: Send + 'static>(
+        &self,
+        copy: CopyId,
+        work: impl FnOnce(&mut CopyLock) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, ArchiveRefusal> {
+        let guard = timeout(JOB_TIMEOUT, self.0.locks.of(copy).lock_owned()).await.map_err(|_| stalled())?;
+        self.run(move |store| work(&mut CopyLock { store: store.clone(), id: copy, _guard: guard })).await
+    }
+
+    /// Runs a job with the lock and the state of a complete copy.
+    pub(crate) async fn in_copy<T: Send + 'static>(
+        &self,
+        copy: CopyId,
+        work: impl FnOnce(&mut LockedCopy<'_>) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, ArchiveRefusal> {
+        self.locked(copy, move |lock| work(&mut lock.open()?)).await
+    }
+
+    /// The directory of a complete copy, for reads without its lock.
+    pub(crate) async fn folder_of(&self, copy: CopyId) -> Result<Box<dyn Folder>, ArchiveRefusal> {
+        self.locked(copy, |lock| lock.load().and_then(|()| lock.folder())).await
+    }
+}
+
+impl CopyLock {
+    pub(crate) fn is_complete(&self) -> Result<bool, StoreError> {
+        Ok(if_found(self.store.root()?.open(&self.id.to_string()))?.is_some())
+    }
+
+    /// The directory of the complete copy.
+    pub(crate) fn folder(&self) -> Result<Box<dyn Folder>, StoreError> {
+        if_found(self.store.root()?.open(&self.id.to_string()))?.ok_or_else(|| {
+            self.note_missing();
+            Code::ArchiveNotHere.because(format!("the store point has no copy {}", self.id)).into()
+        })
+    }
+
+    pub(super) fn note_missing(&self) {
+        let has_duplicate = Inventories::of(&self.store, self.id, None).has_duplicate();
+        self.store.account(|accounts| accounts.lose(self.id, has_duplicate));
+    }
+
+    /// Durably creates the directory, unless it exists.
+    pub(super) fn create(&mut self) -> Result<(), StoreError> {
+        layout::create_durably(&*self.store.root()?, &self.id.to_string())?;
+        self.load()
+    }
+
+    /// Brings the account up to date. Unlike [`open`](Self::open), it does not read a state again that was evicted.
+    pub(crate) fn load(&mut self) -> Result<(), StoreError> {
+        if !self.store.account(|accounts| accounts.get(self.id).is_some_and(|account| account.is_audited)) {
+            self.open()?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn open(&mut self) -> Result<LockedCopy<'_>, StoreError> {
+        let folder = self.folder()?;
+        let mut copy = LockedCopy {
+            store: &self.store,
+            id: self.id,
+            folder,
+            session: Session::default(),
+            state: State::default(),
+            writer: Writer::default(),
+            is_state_current: false,
+        };
+        if !copy.borrow_from_store() {
+            // A read-only disk can still be restored from.
+            let _ = copy.remove_temporary_files();
+        }
+        if !copy.is_state_current {
+            copy.audit()?;
+        }
+        Ok(copy)
+    }
+}
+
+impl LockedCopy<'_> {
+    /// Returns `false` if the store has not seen the copy yet.
+    fn borrow_from_store(&mut self) -> bool {
+        let store = self.store;
+        store.account(|accounts| {
+            let state = accounts.states.take(self.id);
+            let Some(account) = accounts.get_mut(self.id) else { return false };
+            self.session = mem::take(&mut account.session);
+            self.writer = mem::take(&mut account.writer);
+            self.is_state_current = account.is_audited && state.is_some();
+            self.state = state.unwrap_or_default();
+            true
+        })
+    }
+
+    pub(crate) const fn state(&self) -> &State {
+        &self.state
+    }
+
+    pub(crate) const fn catalogue(&self) -> &Catalogue {
+        self.state.catalogue()
+    }
+
+    pub(crate) fn with_session<T>(&mut self, work: impl FnOnce(&mut Session, &Catalogue) -> T) -> T {
+        work(&mut self.session, self.state.catalogue())
+    }
+
+    /// The bytes of an object that its file has, intact or not. `None` if it has no file.
+    pub(crate) fn stored_bytes(&self, name: &ObjectName) -> io::Result<Option<u64>> {
+        stored_bytes(&*self.folder, &file_name(OBJECT, name))
+    }
+
+    pub(super) fn change_account(&self, change: impl FnOnce(&mut Account)) {
+        self.store.account(|accounts| accounts.change(self.id, change));
+    }
+}
+
+impl Drop for LockedCopy<'_> {
+    fn drop(&mut self) {
+        let store = self.store;
+        // Freeing them takes a while, so it must not block the accounts.
+        let _evicted_states = store.account(|accounts| {
+            let account = accounts.get_mut(self.id)?;
+            account.session = mem::take(&mut self.session);
+            account.writer = mem::take(&mut self.writer);
+            account.is_audited &= self.is_state_current;
+            self.is_state_current.then(|| accounts.states.put(self.id, mem::take(&mut self.state)))
+        });
+    }
+}
