@@ -63,6 +63,7 @@ mod remedies;
 mod restic;
 mod restic_damage;
 mod restic_faults;
+mod restic_history;
 mod restic_neighbours;
 mod restic_traps;
 mod retention;

@@ -8,7 +8,7 @@ use tokio::time::sleep;
 
 use crate::support::{
     archives::{Vault, connect, create_archive, fill, put},
-    mirrors::{file_names, have_same_objects, is_in_trash, object_files, snapshots_in},
+    mirrors::{file_names, have_same_objects, object_files, snapshots_in, trash_of},
     restic::{Laptop, back_up_and_prune},
     shell::Shell,
     storage::alerts,
@@ -22,7 +22,7 @@ async fn mirror_is_valid_wherever_its_server_is_killed() {
     laptop.vault.mirror("--mirror-rate 8KB");
     let mut busy = laptop.repeat("laptop", &back_up_and_prune(2_000));
     let (mut dice, mut kills, mut interrupted, mut seen) = (Dice::of("kills of a mirror"), 0, 0, BTreeSet::new());
-    let has_pruned = || file_names(&mirror).iter().any(|file| file.starts_with("object.data.") && is_in_trash(file));
+    let has_pruned = || trash_of(&mirror).iter().any(|file| file.starts_with("object.data."));
 
     while kills < scaled(5, 25) || interrupted == 0 || !has_pruned() {
         // The moment of a kill is within a pass: after some changes of the directory, and a random time.

@@ -12,6 +12,7 @@
 pub mod addresses;
 mod alerts;
 mod consequences;
+mod correction;
 mod credentials;
 mod display;
 mod files;
@@ -50,6 +51,7 @@ use crate::{
 
 pub(crate) use alerts::{mass_deletion_status, overdue_status, quota_status};
 pub(crate) use consequences::record_consequences;
+pub use correction::Correction;
 pub use credentials::{Access, CREDENTIALS_MAX, Credential, Holder, Issuance, NewArchive};
 pub(crate) use credentials::{await_credential, continue_from, end_backups, issue, revoke_all, revoke_credentials};
 pub(crate) use files::forget_cas;

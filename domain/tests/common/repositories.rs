@@ -166,6 +166,7 @@ pub(super) fn terms() -> Terms {
         lost: Vec::new(),
         acceptance: None,
         loss: None,
+        correction: None,
     }
 }
 

@@ -7,6 +7,7 @@ mod alarms;
 mod archives;
 mod certificates;
 mod cleanups;
+mod copies;
 mod decisions;
 mod election_events;
 mod endings;
@@ -52,6 +53,7 @@ use crate::workload::{Backups, Claim};
 
 pub use alarms::Alarms;
 pub(crate) use archives::{HEADER_BYTES, directory_of_copy, file_of_object, has_objects, object_of_file};
+pub(crate) use copies::DUPLICATES;
 pub use decisions::Decisions;
 pub use endings::Endings;
 pub use epochs::Epochs;

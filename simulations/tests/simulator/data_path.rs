@@ -11,7 +11,6 @@
 mod device;
 mod fleet;
 mod history;
-mod known_failures;
 mod machine;
 mod model;
 mod run;
@@ -22,7 +21,6 @@ use std::{env, ops::Range, time::Instant};
 use bursar_testing::scaled;
 
 use history::{Harm, History, Side, Step};
-use known_failures::{KnownFailure, Tolerance};
 use model::{Client, Object};
 use run::run;
 use trap::{Effect, Fault};
@@ -38,14 +36,14 @@ fn seeds(count: u64) -> Range<u64> {
 }
 
 /// The shortest history that still fails, with its finding.
-fn explain(history: History, tolerance: Tolerance) -> String {
-    let shrunk = history.shrink(|smaller| run(smaller, tolerance).is_err());
-    format!("{shrunk}{}", run(&shrunk, tolerance).unwrap_err())
+fn explain(history: History) -> String {
+    let shrunk = history.shrink(|smaller| run(smaller).is_err());
+    format!("{shrunk}{}", run(&shrunk).unwrap_err())
 }
 
 /// Returns the number of file operations of each step.
 fn check(name: &str, history: History) -> Vec<u64> {
-    run(&history, Tolerance::ALL).unwrap_or_else(|_| panic!("{name}:\n{}", explain(history, Tolerance::ALL)))
+    run(&history).unwrap_or_else(|_| panic!("{name}:\n{}", explain(history)))
 }
 
 /// Repeats a history with each fault at each file operation of these steps.
@@ -143,13 +141,50 @@ fn mirror_resumes_no_file_whose_name_a_failed_sync_has_lost() {
     check_each_fault("pass", &History::of([PUT, Step::Sync, Step::Promote, Step::PowerLoss]), 1..2);
 }
 
-/// It fails when a failure is fixed but still listed.
 #[test]
-fn each_known_failure_is_found() {
-    for failure in KnownFailure::ALL {
-        let tolerance = Tolerance::without(failure);
-        let mut histories = (0..20_000).map(|seed| History::random(seed, 20));
-        let found = histories.find(|history| run(history, tolerance).is_err() && run(history, Tolerance::ALL).is_ok());
-        println!("{failure:?}:\n{}\n", explain(found.unwrap_or_else(|| panic!("no history shows {failure:?}")), tolerance));
-    }
+fn mirror_has_a_backup_that_followed_a_rollback_and_a_prune() {
+    let offline = [Step::RollBack { to: 1 }, Step::Put(Object::Snapshot, Client::Backup), DELETE];
+    let afterwards = [Step::Sync, Step::Promote, Step::RollBack { to: 5 }];
+    check("promotion", History::of([PUT, DELETE, Step::Sync].into_iter().chain(offline).chain(afterwards)));
+}
+
+#[test]
+fn returning_disk_does_not_undo_a_rollback() {
+    let rollback = Step::RollBack { to: 0 };
+    let unmirrored = Step::Put(Object::Snapshot, Client::Backup);
+    check("ancestor", History::of([PUT, Step::Sync, Step::Promote, rollback, Step::MergeFormerHome]));
+    check("fork", History::of([PUT, Step::Sync, unmirrored, Step::Promote, rollback, Step::MergeFormerHome]));
+    let expiry = Step::ExpireTrash { until: 4 };
+    check(
+        "older disk",
+        History::of([PUT, Step::Sync, Step::SaveDisk(Side::Mirror), rollback, expiry, Step::Sync, Step::RevertDisk]),
+    );
+}
+
+#[test]
+fn clock_that_was_ahead_spoils_no_rollback() {
+    check_each_fault(
+        "clock",
+        &History::of([Step::PutWithClockAhead(Object::Snapshot), PUT, DELETE, Step::RollBack { to: 2 }]),
+        0..1,
+    );
+}
+
+#[test]
+fn conversion_keeps_the_past_with_a_fault_at_each_step() {
+    let mirrored = [Step::BeforeUpgrade, PUT, Step::Put(Object::Snapshot, Client::Backup), DELETE, PUT, Step::Sync];
+    let history = History::of(mirrored.into_iter().chain([DELETE, Step::Upgrade, Step::Sync]));
+    check_each_fault("conversion", &history, 7..9);
+}
+
+#[test]
+fn expired_file_with_a_time_in_the_future_stays_deleted() {
+    let deleted = [Step::PutWithClockAhead(Object::Index), DELETE, Step::SaveDisk(Side::Home)];
+    check("older disk", History::of(deleted.into_iter().chain([Step::ExpireTrash { until: 2 }, Step::RevertDisk])));
+}
+
+#[test]
+fn merge_takes_the_trash_of_a_copy_without_a_history() {
+    let mirrored = [Step::BeforeUpgrade, PUT, DELETE, Step::Sync];
+    check("merge", History::of(mirrored.into_iter().chain([Step::Promote, Step::Promote, Step::MergeFormerHome])));
 }

@@ -4,28 +4,38 @@ use std::{collections::BTreeSet, io, time::Duration};
 
 use bursar_domain::Hash;
 use bursar_net::{FrameError, FrameReader, FrameWriter, Link, frame};
-use bursar_protocol::{ArchiveResponse, DATA_BYTES_MAX, Listing, OBJECTS_MAX, ObjectInfo, PAGE_OBJECTS_MAX};
+use bursar_protocol::{ArchiveResponse, Comparison, DATA_BYTES_MAX, Listing, OBJECTS_MAX, ObjectInfo, PAGE_OBJECTS_MAX};
 use bytes::Bytes;
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::{ClientError, copy::Piece, store::Removals};
+use crate::{CHUNK_BYTES, ClientError, copy::Piece, store::Removals};
 
 /// Fits a page of objects with the longest names.
 pub(crate) const FRAME_BYTES_MAX: usize = 256 << 10;
+/// Several times what the lines for all objects of a full repository take.
+const RECORDS_BYTES_MAX: usize = OBJECTS_MAX as usize * 1_024;
 pub(crate) const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a peer may take for its next frame, or to receive [`DATA_BYTES_MAX`].
-const FRAME_TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const FRAME_TIMEOUT: Duration = Duration::from_secs(60);
 const WORKING_INTERVAL: Duration = Duration::from_secs(10);
 /// A client reuses a connection only well before the server's timeout.
 const REUSE_TIMEOUT: Duration = Duration::from_secs(20);
 
 const MESSAGE: u8 = 0;
 const DATA: u8 = 1;
+/// A request that the released protocol does not have.
+const EXTENSION: u8 = 2;
 
 pub(crate) enum Frame<T> {
     Message(T),
     Data(Bytes),
+}
+
+pub(crate) enum Request<R, E> {
+    Released(R),
+    /// An older server refuses it as invalid.
+    Extension(E),
 }
 
 pub(crate) fn malformed(reason: &str) -> FrameError {
@@ -104,6 +114,20 @@ impl Sender {
         self.flush().await
     }
 
+    pub(crate) async fn send_extension(&mut self, request: &(impl Serialize + Sync)) -> Result<(), FrameError> {
+        self.0.feed_prefixed(&[EXTENSION], frame::encode(request)?)?;
+        self.flush().await
+    }
+
+    /// Unlike [`feed_data`](Self::feed_data), it does not queue all of it at once.
+    pub(crate) async fn send_data(&mut self, mut bytes: Bytes) -> Result<(), FrameError> {
+        while bytes.len() > CHUNK_BYTES {
+            self.feed_data(bytes.split_to(CHUNK_BYTES))?;
+            self.flush().await?;
+        }
+        self.feed_data(bytes)
+    }
+
     pub(crate) async fn send_pages(&mut self, listing: Listing) -> Result<(), FrameError> {
         for objects in listing.objects.chunks(PAGE_OBJECTS_MAX) {
             self.send(&ArchiveResponse::Page(Listing { objects: objects.to_vec(), unreadable: Vec::new() })).await?;
@@ -174,6 +198,18 @@ impl Receiver {
         }
     }
 
+    pub(crate) async fn any_request<R: DeserializeOwned, E: DeserializeOwned>(
+        &mut self,
+        within: Duration,
+    ) -> Result<Request<R, E>, FrameError> {
+        let payload = timeout(within, self.0.receive_raw()).await.map_err(|_| timed_out())??;
+        match payload.first() {
+            Some(&MESSAGE) => Ok(Request::Released(frame::decode(&payload[1..])?)),
+            Some(&EXTENSION) => Ok(Request::Extension(frame::decode(&payload[1..])?)),
+            _ => Err(malformed("expected a request")),
+        }
+    }
+
     /// Discards frames until the connection ends.
     pub(crate) async fn drain(&mut self) {
         while self.0.receive_raw().await.is_ok() {}
@@ -202,6 +238,25 @@ impl Receiver {
             Frame::Message(ArchiveResponse::Object(object)) => Ok(object),
             _ => Err(malformed("expected an object").into()),
         }
+    }
+
+    /// All data up to the end of a response.
+    pub(crate) async fn data(&mut self) -> Result<Vec<u8>, ClientError> {
+        let mut data = Vec::new();
+        loop {
+            match self.response().await? {
+                Frame::Data(bytes) if data.len() + bytes.len() <= RECORDS_BYTES_MAX => data.extend_from_slice(&bytes),
+                Frame::Message(ArchiveResponse::Done) => return Ok(data),
+                _ => return Err(malformed(&format!("expected at most {RECORDS_BYTES_MAX} bytes of data")).into()),
+            }
+        }
+    }
+
+    pub(crate) async fn comparison(&mut self) -> Result<Comparison, ClientError> {
+        let Frame::Message(ArchiveResponse::Compared(comparison)) = self.response().await? else {
+            return Err(malformed("expected a comparison").into());
+        };
+        self.expect(ArchiveResponse::Done).await.map(|()| comparison)
     }
 
     /// The next chunk of the response to a read, and whether it is the last.

@@ -17,6 +17,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use crate::{
     channel::{Channel, DIAL_TIMEOUT, FRAME_BYTES_MAX, Frame, IdleChannel, Sender, malformed},
     object::Checksum,
+    repository::{Snapshots, SnapshotsRequest},
 };
 
 /// The storage server that a ticket is for.
@@ -149,6 +150,16 @@ impl ArchiveClient {
         let listing = channel.receiver.listing().await?;
         self.idle.put(channel);
         Ok(listing)
+    }
+
+    /// For a repository. A server of version 0.2.0 refuses it as an invalid request.
+    #[doc(hidden)]
+    pub async fn snapshots(&mut self) -> Result<Snapshots, ClientError> {
+        let mut channel = self.channel().await?;
+        channel.sender.send_extension(&SnapshotsRequest { ticket: self.ticket.clone() }).await?;
+        let data = channel.receiver.data().await?;
+        self.idle.put(channel);
+        Snapshots::decode(&data).ok_or_else(|| malformed("expected the records of snapshots").into())
     }
 
     pub async fn delete(&mut self, name: &ObjectName) -> Result<(), ClientError> {

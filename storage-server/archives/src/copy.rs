@@ -2,16 +2,17 @@
 //!
 //! A pass lists the source and makes the incoming copy equal to that listing. Passes repeat while the archive accepts writes,
 //! until what remains takes only a few seconds. The last pass follows the seal, which also blocks the reads of restic.
+//!
+//! For a repository with a journal, each pass is a [sync](crate::sync).
 
 mod batch;
 mod manifest;
 mod outgoing;
+mod repository;
+mod settling;
 mod source;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use bursar_domain::{
     Hash, MoveId,
@@ -21,16 +22,15 @@ use bursar_domain::{
 };
 use bursar_net::Folder;
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Listing, ObjectInfo, ObjectName};
-use tokio::time::Instant;
 
 use crate::{
     ArchiveStore, ClientError,
     channel::malformed,
     inventory::{InventoryFile, text_of},
-    layout::{self, INVENTORY, OBJECT, PART, file_name, if_found, incoming_name, object_names},
+    layout::{self, OBJECT, PART, file_name, if_found, incoming_name, object_names},
     object::{Checksum, ObjectReader},
     pacer::Pacer,
-    state::State,
+    state::{Head, State},
     store::{CopyLock, Limits, Reservation, StoreError},
 };
 use batch::discard;
@@ -38,18 +38,10 @@ pub(crate) use batch::{Batch, Parts, Rejected};
 pub(crate) use manifest::Manifest;
 pub use manifest::OnDamage;
 pub(crate) use outgoing::{Outgoing, Piece};
+use settling::Settling;
 pub use source::Source;
-pub(crate) use source::SourceClient;
+pub(crate) use source::{Download, SourceClient};
 
-/// The source is sealed when the rest takes at most this long, at the rate of the last pass.
-const SEALED_DURATION: Duration = Duration::from_secs(5);
-/// After so many passes that were hardly smaller than the one before, the rest may take [`SEALED_DURATION_MAX`]. After twice as
-/// many, the move fails.
-const SETBACKS_MAX: u32 = 4;
-/// A server holds the requests of restic for twice as long.
-const SEALED_DURATION_MAX: Duration = Duration::from_secs(60);
-/// The rate of a short pass is mostly latency, so a rest of this size is always small enough.
-const SETTLED_BYTES_MIN: u64 = 256 << 10;
 /// A batch ends with the object that reaches this size. After a crash, the batch is read again for its hashes.
 pub(crate) const BATCH_BYTES: u64 = 1 << 30;
 
@@ -122,17 +114,26 @@ pub async fn copy_with(
     let copy = route.to.copy;
     let (folder, is_complete) = target.locked(copy, begin).await?;
     if is_complete {
+        if let Some(copied) = repository::copied(target, copy).await? {
+            return Ok(copied);
+        }
         let manifest = target.manifest(copy, on_damage).await?;
         let manifest = manifest.map_err(|name| Code::ObjectDamaged.because(format!("object {name} is damaged")))?;
         return Ok(manifest.copied(manifest.intact.len()));
     }
-    let listing = target.list_folder(folder).await?;
     target.prepare_for(quota).await?;
+    let mut source = SourceClient::new(source, id, route);
+    let limits = Limits::of_transfer(quota, route.reserve_percent);
+    let has_journal = target.locked(copy, |lock| lock.incoming_has_journal()).await? == Some(true);
+    if has_journal || source.peer.compare(Head::UNKNOWN, true).await?.is_some() {
+        return repository::copy(on_damage, source, target, copy, limits, &progress).await;
+    }
+    let listing = target.list_folder(folder).await?;
     let mut copier = Copier {
-        source: SourceClient::new(source, id, route),
+        source,
         target,
         copy,
-        limits: Limits::of_transfer(quota, route.reserve_percent),
+        limits,
         present: listing.objects.into_iter().map(|object| (object.name.clone(), object)).collect(),
         progress: &progress,
         on_damage,
@@ -176,19 +177,13 @@ fn begin(lock: &mut CopyLock) -> Result<(Box<dyn Folder>, bool), StoreError> {
 
 fn finish(lock: &CopyLock, state: State) -> Result<(), StoreError> {
     let root = lock.store.root()?;
-    let incoming = incoming_name(lock.id);
-    let complete = lock.id.to_string();
-    let folder = root.open(&incoming)?;
+    let folder = root.open(&incoming_name(lock.id))?;
     // The cleanup relies on it: without an entry, an object that vanishes would count as deleted.
-    let file = InventoryFile { folder: &*folder, name: INVENTORY };
-    let text = text_of(&state);
+    let file = InventoryFile::own(&*folder, false);
     // Both steps can sync the directory, which has the new names of all objects.
-    let synced = file.write(&text).and_then(|written| file.sync(written)).inspect_err(|_| discard(lock, &*root))?;
-    bursar_net::point!("archive.copy.complete");
-    root.rename_new(&incoming, &complete)?;
-    bursar_net::point!("archive.copy.renamed");
-    layout::sync_rename(&*root, &incoming, &complete)?;
-    lock.complete(state, text, synced);
+    let synced = file.write(&text_of(&state)).and_then(|written| file.sync(written)).inspect_err(|_| discard(lock, &*root))?;
+    lock.rename_incoming()?;
+    lock.complete(state, synced);
     Ok(())
 }
 
@@ -224,24 +219,12 @@ struct Pass {
 }
 
 impl Copier<'_> {
-    /// A device that keeps writing faster than the move copies makes it fail, and does not fail itself.
     async fn copy_until_settled(&mut self) -> Result<(), CopyError> {
-        let mut settled_bytes = 0;
-        let mut last_pass_bytes = u64::MAX;
-        let mut setbacks = 0;
-        while setbacks < 2 * SETBACKS_MAX {
-            let began = Instant::now();
-            let Some(copied) = self.pass(Some(settled_bytes)).await?.copied_bytes else { return Ok(()) };
-            if copied > last_pass_bytes - last_pass_bytes / 10 {
-                setbacks += 1;
-            }
-            last_pass_bytes = copied;
-            let limit = if setbacks < SETBACKS_MAX { SEALED_DURATION } else { SEALED_DURATION_MAX };
-            let within_limit = u128::from(copied) * limit.as_millis() / began.elapsed().as_millis().max(1);
-            settled_bytes = u64::try_from(within_limit).unwrap_or(u64::MAX).max(SETTLED_BYTES_MIN);
+        let mut settling = Settling::begin();
+        while let Some(copied) = self.pass(Some(settling.settled_bytes)).await?.copied_bytes {
+            settling.end_pass(copied)?;
         }
-        let detail = format!("the device keeps writing faster than the move copies: {last_pass_bytes} bytes during one pass");
-        Err(CopyError { failure: Failure::SourceBusy, is_retryable: false, detail })
+        Ok(())
     }
 
     /// Copies what is missing, unless that is at most `settled_bytes`.

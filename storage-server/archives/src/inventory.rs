@@ -1,5 +1,5 @@
-//! The inventory of a copy: the file that has its [state](crate::state). Without it, a file that has vanished would look like a
-//! deleted object.
+//! The inventory of a copy without a [journal](crate::journal): the file that has its [state](crate::state). Without it, a file
+//! that has vanished would look like a deleted object. Both kinds of files are read and written here.
 //!
 //! It has one line for each fact, after a checksum of that line. Changes are appended.
 //!
@@ -14,20 +14,19 @@
 //!
 //! Reading stops at the first invalid line, so a torn or damaged file yields an earlier state. All functions block.
 
-use std::{collections::BTreeMap, io};
+use std::io;
 
-use bursar_domain::Hash;
-use bursar_net::Folder;
+use bursar_net::{Folder, OpenFile};
 
 use crate::{
-    CHUNK_BYTES,
-    layout::{INVENTORY, REPLACEMENT, if_found},
-    state::{Change, Entry, State},
+    CHUNK_BYTES, journal,
+    layout::{INVENTORY, JOURNAL, REPLACEMENT, if_found, sync_copy},
+    object::is_damage,
+    record::{fact_of, line},
+    state::{Change, State},
 };
 
 const FORMAT: &str = "bursar inventory 1";
-/// More than the longest valid line.
-const LINE_BYTES_MAX: usize = 512;
 
 /// How many lines or changes justify reading and rewriting the inventory of this many objects.
 pub(crate) const fn compaction_threshold(objects: u64) -> u64 {
@@ -36,66 +35,28 @@ pub(crate) const fn compaction_threshold(objects: u64) -> u64 {
 
 /// The contents of a new file.
 pub(crate) fn text_of(state: &State) -> String {
-    let mut text = line(FORMAT);
-    text.extend(state.objects().map(|(name, entry)| Change::Put(name, entry).line()));
-    text.extend(state.seal.map(|seal| Change::Seal(seal).line()));
-    if let Some(removals) = &state.removals {
-        text.push_str(&Change::RecordRemovals(true).line());
-        text.extend(removals.iter().map(|(removal, version)| Change::Removal(*removal, *version).line()));
+    if state.has_journal() {
+        return journal::checkpoint(state);
     }
+    let mut text = line(FORMAT);
+    let changes = state.objects_as_changes().chain(state.seal.map(Change::Seal)).chain(state.removals_as_changes());
+    text.extend(changes.map(|change| change.line()));
     text + &line(&format!("version {}", state.version))
 }
 
-impl Change {
-    fn line(&self) -> String {
-        line(&match self {
-            Self::Put(name, Entry { size, hash: Some(hash) }) => {
-                format!("put {name} {size} {}", blake3::Hash::from(hash.0).to_hex())
-            }
-            Self::Put(name, Entry { size, hash: None }) => format!("put {name} {size}"),
-            Self::Delete(name) => format!("delete {name}"),
-            Self::Seal(generation) => format!("seal {generation}"),
-            Self::RecordRemovals(is_on) => format!("record-removals {is_on}"),
-            Self::Removal(removal, version) => format!("removal {} {version}", blake3::Hash::from(removal.0).to_hex()),
-            Self::Mirrored(version) => format!("mirrored {version}"),
-        })
-    }
-
-    fn parse(fact: &str) -> Option<Self> {
-        let put = |name: &str, size: &str, hash| Some(Self::Put(name.parse().ok()?, Entry { size: size.parse().ok()?, hash }));
-        match fact.split(' ').collect::<Vec<_>>()[..] {
-            ["put", name, size, hash] => put(name, size, Some(hash.parse().ok()?)),
-            ["put", name, size] => put(name, size, None),
-            ["delete", name] => name.parse().ok().map(Self::Delete),
-            ["seal", generation] => generation.parse().ok().map(Self::Seal),
-            ["record-removals", is_on] => is_on.parse().ok().map(Self::RecordRemovals),
-            ["removal", removal, version] => Some(Self::Removal(removal.parse().ok()?, version.parse().ok()?)),
-            ["mirrored", version] => version.parse().ok().map(Self::Mirrored),
-            _ => None,
-        }
-    }
+/// What is appended for the changes that have led to a state.
+pub(crate) fn text_of_changes(changes: &[Change], state: &State) -> String {
+    if state.has_journal() { journal::batch(changes, state.version) } else { changes.iter().map(Change::line).collect() }
 }
 
-fn checksum(fact: &str) -> u32 {
-    u32::from_be_bytes(*Hash::of(fact.as_bytes()).0.first_chunk().expect("32 bytes"))
-}
-
-pub(crate) fn line(fact: &str) -> String {
-    format!("{:08x} {fact}\n", checksum(fact))
-}
-
-/// `None` if the line, which has no line feed, does not match its checksum.
-pub(crate) fn fact_of(line: &[u8]) -> Option<&str> {
-    let (found, fact) = str::from_utf8(line).ok()?.split_once(' ')?;
-    (u32::from_str_radix(found, 16) == Ok(checksum(fact))).then_some(fact)
-}
-
-/// What a file holds up to its first invalid line.
+/// What a file holds.
 #[derive(Default)]
 pub(crate) struct Contents {
     pub(crate) state: State,
     /// `None` if the file must be rewritten, because it is invalid or mostly outdated.
     pub(crate) tail: Option<Tail>,
+    /// Whether it is a journal that has lost lines before its end.
+    pub(crate) has_gaps: bool,
 }
 
 /// The end of a file that holds the current inventory.
@@ -105,16 +66,31 @@ pub(crate) struct Tail {
     is_name_durable: bool,
 }
 
+impl Tail {
+    /// Of a file that was just found, or renamed.
+    pub(crate) const fn at(offset: u64) -> Self {
+        Self { offset, is_name_durable: false }
+    }
+
+    pub(crate) const fn renamed(self) -> Self {
+        Self::at(self.offset)
+    }
+}
+
 #[derive(Default)]
 struct Parser {
     state: State,
     lines: u64,
     has_version: bool,
+    has_invalid_line: bool,
 }
 
 impl Parser {
-    /// `None` if the line is invalid.
-    fn push(&mut self, line: &[u8]) -> Option<()> {
+    fn push(&mut self, line: &[u8]) {
+        self.has_invalid_line = self.has_invalid_line || self.push_valid(line).is_none();
+    }
+
+    fn push_valid(&mut self, line: &[u8]) -> Option<()> {
         let fact = fact_of(line).filter(|fact| (self.lines == 0) == (*fact == FORMAT))?;
         if let Some(version) = fact.strip_prefix("version ") {
             (self.state.version, self.has_version) = (version.parse().ok()?, true);
@@ -125,45 +101,77 @@ impl Parser {
         Some(())
     }
 
-    /// `end` is the size of the file, if all of it was valid.
+    /// `end` is the size of the file, if its last line is complete.
     fn finish(mut self, end: Option<u64>) -> Contents {
         if !self.has_version {
             self.state.version = 0;
         }
         self.state.shrink_to_fit();
-        let facts = self.state.len() + self.state.removals.as_ref().map_or(0, BTreeMap::len);
-        let is_compact = self.lines <= compaction_threshold(facts as u64);
-        let tail = end.filter(|_| self.has_version && is_compact).map(|offset| Tail { offset, is_name_durable: false });
-        Contents { state: self.state, tail }
+        let is_compact = self.lines <= compaction_threshold(self.state.weight() as u64);
+        let tail = end.filter(|_| self.has_version && !self.has_invalid_line && is_compact).map(Tail::at);
+        Contents { state: self.state, tail, has_gaps: false }
     }
 }
 
-/// The place of an inventory.
+/// Passes on each complete line. Returns the size of the file if its last line is complete.
+fn read_lines(file: &dyn OpenFile, mut push: impl FnMut(&[u8])) -> io::Result<Option<u64>> {
+    let size = file.size()?;
+    let mut unparsed = Vec::new();
+    for offset in (0..size).step_by(CHUNK_BYTES) {
+        unparsed.extend(file.read_at(offset, (size - offset).min(CHUNK_BYTES as u64) as usize)?);
+        let mut lines = unparsed.split(|byte| *byte == b'\n');
+        let mut rest = lines.next_back().unwrap_or_default().to_vec();
+        lines.for_each(&mut push);
+        // No valid line is that long.
+        rest.truncate(CHUNK_BYTES);
+        unparsed = rest;
+    }
+    Ok(unparsed.is_empty().then_some(size))
+}
+
+/// The place of an inventory or a journal.
 #[derive(Clone, Copy)]
 pub(crate) struct InventoryFile<'f> {
     pub(crate) folder: &'f dyn Folder,
     pub(crate) name: &'f str,
 }
 
-impl InventoryFile<'_> {
+impl<'f> InventoryFile<'f> {
+    /// The file in the directory of a copy.
+    pub(crate) const fn own(folder: &'f dyn Folder, is_journal: bool) -> Self {
+        Self { folder, name: if is_journal { JOURNAL } else { INVENTORY } }
+    }
+
+    /// Whether the directory of a copy has a journal, if only one that cannot be read.
+    pub(crate) fn has_journal(folder: &dyn Folder) -> io::Result<bool> {
+        let open = || if_found(folder.open_file(JOURNAL));
+        match open().or_else(|_| open()) {
+            Err(error) if is_damage(&error) => Ok(true),
+            opened => Ok(opened?.is_some()),
+        }
+    }
+
+    fn exists(self) -> bool {
+        !matches!(if_found(self.folder.open_file(self.name)), Ok(None))
+    }
+
     pub(crate) fn read(self) -> io::Result<Option<Contents>> {
         let Some(file) = if_found(self.folder.open_file(self.name))? else { return Ok(None) };
-        let (size, mut parser, mut unparsed) = (file.size()?, Parser::default(), Vec::new());
-        for offset in (0..size).step_by(CHUNK_BYTES) {
-            unparsed.extend(file.read_at(offset, (size - offset).min(CHUNK_BYTES as u64) as usize)?);
-            let mut lines = unparsed.split(|byte| *byte == b'\n');
-            let rest = lines.next_back().unwrap_or_default().to_vec();
-            if lines.try_for_each(|line| parser.push(line)).is_none() || rest.len() > LINE_BYTES_MAX {
-                return Ok(Some(parser.finish(None)));
+        let mut inventory = Parser::default();
+        let mut journal = journal::Parser::default();
+        let end = read_lines(&*file, |line| {
+            inventory.push(line);
+            if inventory.lines == 0 {
+                journal.push(line);
             }
-            unparsed = rest;
-        }
-        Ok(Some(parser.finish(unparsed.is_empty().then_some(size))))
+        })?;
+        Ok(Some(if inventory.lines > 0 { inventory.finish(end) } else { journal.finish(end) }))
     }
 
     /// Creates the file with the [`text_of`] a state, or replaces it atomically. It is durable after [`sync`](Self::sync).
     pub(crate) fn write(self, text: &str) -> io::Result<Tail> {
-        if matches!(if_found(self.folder.open_file(self.name)), Ok(None)) {
+        // The beginning of an inventory is an earlier state, but that of a checkpoint is damage.
+        if text.starts_with(&line(FORMAT)) && !self.exists() {
             self.folder.append_file(self.name)?.append(text.as_bytes())?;
         } else {
             let temporary = self.temporary();
@@ -174,20 +182,22 @@ impl InventoryFile<'_> {
                 .inspect_err(|_| drop(self.folder.remove(&temporary)))?;
         }
         // Each change of a copy syncs its directory. If one of those syncs failed, it could lose this name unnoticed.
-        let is_in_copy = self.name == INVENTORY;
+        let is_in_copy = [INVENTORY, JOURNAL].contains(&self.name);
         if is_in_copy {
-            self.folder.sync().inspect_err(|_| self.end_with_invalid_line())?;
+            sync_copy(self.folder).inspect_err(|_| self.end_with_invalid_line())?;
+        }
+        if self.name == JOURNAL {
+            let _never_read_again = self.folder.remove(INVENTORY);
         }
         Ok(Tail { offset: text.len() as u64, is_name_durable: is_in_copy })
     }
 
     /// Fails if the file does not end at `tail`, as on a disk that has returned in an older state.
-    pub(crate) fn append(self, tail: Tail, changes: &[Change]) -> io::Result<Tail> {
+    pub(crate) fn append(self, tail: Tail, lines: &str) -> io::Result<Tail> {
         let mut file = self.folder.append_file(self.name)?;
         if file.size()? != tail.offset {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "the inventory was replaced"));
         }
-        let lines: String = changes.iter().map(Change::line).collect();
         file.append(lines.as_bytes())?;
         Ok(Tail { offset: tail.offset + lines.len() as u64, ..tail })
     }
@@ -197,7 +207,7 @@ impl InventoryFile<'_> {
     }
 
     pub(crate) fn sync(self, tail: Tail) -> io::Result<Tail> {
-        let sync_name = || if tail.is_name_durable { Ok(()) } else { self.folder.sync() };
+        let sync_name = || if tail.is_name_durable { Ok(()) } else { sync_copy(self.folder) };
         self.folder.open_file(self.name)?.sync().and_then(|()| sync_name()).inspect_err(|_| self.end_with_invalid_line())?;
         Ok(Tail { is_name_durable: true, ..tail })
     }
@@ -208,10 +218,13 @@ impl InventoryFile<'_> {
         let _ = self.folder.append_file(self.name).and_then(|mut file| file.append(b"sync failed\n"));
     }
 
-    /// Removes the file durably.
-    pub(crate) fn remove(self) -> io::Result<()> {
-        [self.name, &self.temporary()].into_iter().try_for_each(|name| if_found(self.folder.remove(name)).map(drop))?;
-        self.folder.sync()
+    /// Removes files durably.
+    pub(crate) fn remove_all(folder: &dyn Folder, names: &[String]) -> io::Result<()> {
+        for name in names {
+            if_found(folder.remove(name))?;
+            if_found(folder.remove(&InventoryFile { folder, name }.temporary()))?;
+        }
+        folder.sync()
     }
 
     fn temporary(self) -> String {

@@ -2,15 +2,17 @@
 //!
 //! ```text
 //! <copy>/object.<name>             an object
-//! <copy>/inventory                 the objects that the copy must hold
+//! <copy>/journal                   the objects that the copy of a repository must hold, and their history
+//! <copy>/inventory                 the objects that a copy without a journal must hold
 //! <copy>/label                     the device that it belongs to
 //! <copy>/damaged.<name>            empty: the object was found damaged
 //! <copy>/lost.<name>               what is left of an object whose loss an operator has accepted
 //! <copy>/seal.<generation>         empty: a move has sealed the copy
 //! <copy>/upload.<anything>         temporary
-//! <copy>/part.<name>               the beginning of an object from the other copy of a mirrored archive
+//! <copy>/part.<name>               the beginning of an object from another copy
 //! <copy>.incoming/object.<name>    an object that a move has verified and synced
 //! <copy>.incoming/part.<name>      the beginning of one
+//! <copy>.incoming/journal          how far the move of a repository has come
 //! <copy>.deleted/                  temporary
 //! <copy>.foreign-<number>/         what other programs have put into a copy that is now deleted
 //! ballast                          room for the locks of restores on a full disk
@@ -28,6 +30,7 @@ use tracing::warn;
 
 pub(crate) const OBJECT: &str = "object.";
 pub(crate) const INVENTORY: &str = "inventory";
+pub(crate) const JOURNAL: &str = "journal";
 pub(crate) const LABEL: &str = "label";
 pub(crate) const DAMAGED: &str = "damaged.";
 pub(crate) const LOST: &str = "lost.";
@@ -76,6 +79,18 @@ pub(crate) fn create_durably(root: &dyn Folder, name: &str) -> io::Result<()> {
     }
 }
 
+/// Syncs the directory of a copy.
+pub(crate) fn sync_copy(folder: &dyn Folder) -> io::Result<()> {
+    folder.sync().inspect_err(|_| discard_unfinished_files(folder))
+}
+
+/// A failed sync of the directory can have lost the names of these files, so none of them may become an object.
+pub(crate) fn discard_unfinished_files(folder: &dyn Folder) {
+    for name in [UPLOAD, PART].into_iter().flat_map(|prefix| folder.names(prefix).unwrap_or_default()) {
+        let _ = folder.remove(&name);
+    }
+}
+
 /// Makes a rename durable, or undoes it.
 pub(crate) fn sync_rename(folder: &dyn Folder, from: &str, to: &str) -> io::Result<()> {
     folder.sync().inspect_err(|_| drop(folder.rename_new(to, from)))
@@ -100,7 +115,7 @@ pub(crate) fn remove_deleted(root: &dyn Folder, copy: CopyId) -> io::Result<()> 
     root.sync()?;
     let mut has_foreign = false;
     for name in folder.names("")? {
-        let is_own = [INVENTORY, LABEL].contains(&name.strip_suffix(REPLACEMENT).unwrap_or(&name))
+        let is_own = [INVENTORY, JOURNAL, LABEL].contains(&name.strip_suffix(REPLACEMENT).unwrap_or(&name))
             || OWN_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
         match is_own.then(|| folder.remove(&name)) {
             Some(Ok(())) => {}

@@ -18,8 +18,9 @@ use crate::{
     copy::{Piece, SourceClient},
     layout::{OBJECT, if_found, incoming_name, object_names},
     replacement::replacements,
-    state::{Entry, State},
+    state::{Entry, Head, State},
     store::{Arrival, Author, CopyListing, Limits},
+    sync::Replica,
 };
 
 /// A leftover copy, and the home of its archive.
@@ -93,10 +94,18 @@ pub async fn read_back(pair: Pair, home: Source, leftover: &ArchiveStore) -> Res
 pub async fn repair(pair: Pair, leftover: Source, home: &ArchiveStore) -> Result<u64, ClientError> {
     let mut leftover = SourceClient::of_pair(leftover, pair, pair.leftover);
     let copy = pair.home.copy;
-    let available = CopyListing { intact: leftover.list_leftover().await?.objects, ..CopyListing::default() };
-    let own = home.prepare_repair(copy, available.intact.clone()).await?;
     // The objects already count for the quota.
     let limits = Limits::of_transfer(Quota::Unlimited, 0);
+    if leftover.peer.compare(Head::UNKNOWN, false).await?.is_some() {
+        home.prepare_merge(copy).await?;
+        if !home.is_complete(copy).await? {
+            return Ok(0);
+        }
+        let _transfer = home.begin_transfer(copy).await;
+        return Ok(Replica::of(home, copy, limits).repair(&mut leftover.peer).await?.repaired.len() as u64);
+    }
+    let available = CopyListing { intact: leftover.list_leftover().await?.objects, ..CopyListing::default() };
+    let own = home.prepare_repair(copy, available.intact.clone()).await?;
     let mut repaired = 0;
     for (index, arrival) in replacements(&own, &available, false).into_values().flatten() {
         let Arrival::Repair(name) = arrival else { continue };

@@ -10,15 +10,17 @@
 //! | layer | modules |
 //! |---|---|
 //! | clients | `service`, `repository`, `client` |
-//! | between two copies | `copy`, `mirror`, `leftover`, `merge`, `replacement` |
+//! | procedures with two copies | `copy`, `mirror`, `leftover`, `merge`, `replacement` |
+//! | from one journal to another | `sync` |
 //! | one copy, under its lock | `store`: first `locked`, then `commit`, `collector` and `audit` |
-//! | files | `layout`, `object`, `inventory` |
+//! | files | `layout`, `object`, `record`, `journal`, `inventory` |
 //! | what a copy must hold | `state` |
 
 mod channel;
 mod client;
 mod copy;
 mod inventory;
+mod journal;
 mod layout;
 mod leftover;
 mod merge;
@@ -26,11 +28,13 @@ mod mirror;
 mod object;
 mod own_files;
 mod pacer;
+mod record;
 mod replacement;
 mod repository;
 mod service;
 mod state;
 mod store;
+mod sync;
 
 pub use client::{ArchiveClient, ClientError, Endpoint, describe};
 pub use copy::{Copied, CopyError, OnDamage, Source, copy, copy_with};
@@ -39,7 +43,8 @@ pub use merge::merge;
 pub use mirror::{LinkFiles, MirrorHost, Mirrors, Repaired};
 pub use own_files::{Issued, OwnFiles};
 pub use repository::{
-    Chunks, Contents, DamagedFile, Entry, ExportError, Exported, Repositories, RepositoryHost, TermsFiles, Visit, export,
+    Chunks, Contents, DamagedFile, Entry, ExportError, Exported, Repositories, RepositoryHost, RollbackEffect, Snapshots,
+    TermsFiles, Visit, export,
 };
 pub use service::{ArchiveService, Host, HostedStorePoint};
 pub use store::{ArchiveStore, Batching, ChangedCopies, Scrubber};

@@ -1,9 +1,10 @@
 //! Merges a copy that has diverged from the home of its archive, as after a restore of the authority.
 //!
-//! The home ends up with the objects of both. It cannot tell an object that it never had from one that the device has deleted
+//! The home ends up with the objects of both. A journal tells whether the other copy has anything new, and then a [sync](crate::sync)
+//! takes that. Without one, the home cannot tell an object that it never had from one that the device has deleted
 //! there, so such objects come back. If the two have other contents under one name, it keeps both.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 use bursar_domain::{
     Hash,
@@ -22,6 +23,7 @@ use crate::{
     leftover::fetch,
     state::{Entry, Stored},
     store::{Author, Limits},
+    sync::Replica,
 };
 
 /// Seals the leftover, and has the home take over its objects. It can be repeated.
@@ -45,11 +47,21 @@ impl ArchiveStore {
 pub(crate) async fn take_over(pair: Pair, terms: MergeTerms, leftover: Source, home: &ArchiveStore) -> Result<(), ClientError> {
     let (mut leftover, copy) = (SourceClient::of_pair(leftover, pair, pair.leftover), pair.home.copy);
     home.prepare_merge(copy).await?;
+    // The objects are in the fleet already, so a quota must not keep them from their archive.
+    let limits = Limits::of_transfer(Quota::Unlimited, terms.reserve_percent);
+    let own = home.head(copy).await?;
+    let other = leftover.peer.compare(own.unwrap_or_default(), true).await?;
+    if own.is_some() || other.is_some() {
+        let _transfer = home.begin_transfer(copy).await;
+        let store = home.clone();
+        let guard = Arc::new(move || store.check_seal(copy, terms.fence));
+        let replica = Replica { guard, takes_locks: true, ..Replica::of(home, copy, limits) };
+        return Ok(replica.take_from(&mut leftover.peer, other, terms.fence).await?);
+    }
     let (own, offered) = (home.list(copy).await?, leftover.list_leftover().await?);
     check_same_repository(&own.objects, &offered.objects)?;
     let damaged = home.in_copy(copy, |copy| Ok(copy.damaged_entries())).await?;
-    // The objects are in the fleet already, so a quota must not keep them from their archive.
-    let (author, limits) = (Author::Device { fence: terms.fence }, Limits::of_transfer(Quota::Unlimited, terms.reserve_percent));
+    let author = Author::Device { fence: terms.fence };
     let unreadable = offered.unreadable.into_iter().filter(|name| !has_name(&own, name));
     let mut lost: Vec<_> = unreadable.map(|name| (name, Entry::without_hash(0))).collect();
     for object in offered.objects {

@@ -1,18 +1,20 @@
 //! Keeps the two copies of a [mirrored archive](bursar_domain::mirror) equal, and repairs each from the other.
 //!
-//! All transfers are *pulls*: a server lists the other copy, compares it with its own, and reads what it needs.
+//! All transfers are *pulls*: a server compares the other copy with its own, and reads what it needs.
 //!
 //! ```text
-//! scheduler ──> round ──> listing ──> plan ──> stages: add packs, indexes, snapshots ──> delete snapshots, indexes, packs
+//! scheduler ──> round ──┬── with a journal: repositories ──> sync
+//!                       └── without: listing ──> plan ──> pull
 //! ```
 //!
-//! A mirror deletes an object only if the source has it in its trash, or has recorded its removal. Any other object that only the
-//! mirror has was lost at the source, which takes it back.
+//! Without a journal, a mirror deletes an object only if the source has it in its trash, or has recorded its removal. Any other
+//! object that only the mirror has was lost at the source, which takes it back.
 
 mod download;
 mod partner;
 mod plan;
 mod pull;
+mod repositories;
 mod round;
 mod scheduler;
 mod serving;
@@ -38,10 +40,14 @@ use crate::{
     ArchiveStore, ClientError, HostedStorePoint, RepositoryHost, TermsFiles,
     own_files::{Issued, OwnFiles},
     pacer::Pacer,
-    store::{CopyListing, CopyLocks},
+    repository::STALE_AFTER_MS,
+    state::Stored,
+    store::{CopyListing, LockedCopy, StoreError},
+    sync::{Peer, Reach, Subject},
 };
 use partner::Partner;
 use pull::Pull;
+use repositories::Journals;
 
 /// Concurrent passes into the mirrors of one server. Each holds the listings of two copies.
 const PASSES_MAX: usize = 16;
@@ -107,8 +113,6 @@ struct Shared {
     links: Arc<LinkFiles>,
     terms: Arc<TermsFiles>,
     pacer: Mutex<Pacer>,
-    /// Only one pull at a time writes into a copy.
-    pulls: CopyLocks,
     passes: Semaphore,
     comparisons: Semaphore,
 }
@@ -119,6 +123,15 @@ pub struct Repaired {
     pub objects: Option<ObjectSummary>,
     /// Whether damage remains that the other copy cannot repair.
     pub is_stuck: bool,
+}
+
+impl Repaired {
+    fn of(names: &[ObjectName], is_stuck: bool) -> Self {
+        Self {
+            objects: names.first().map(|first| ObjectSummary { count: names.len() as u64, first: first.to_string() }),
+            is_stuck,
+        }
+    }
 }
 
 /// A copy on this server, with the link that is in force for it.
@@ -145,7 +158,6 @@ impl Mirrors {
             links,
             terms,
             pacer: Mutex::new(Pacer::new(None)),
-            pulls: CopyLocks::default(),
             passes: Semaphore::new(PASSES_MAX),
             comparisons: Semaphore::new(COMPARISONS_MAX),
         }))
@@ -157,12 +169,15 @@ impl Mirrors {
         self.0.links.paired(copy, epoch).filter(|link| link.own.server == self.0.server)
     }
 
-    /// For a source: compares the two copies by their digests, and has the inventory record removals from now on.
+    /// For a source: compares the two copies by their heads or their digests. An inventory records removals from now on.
     #[boxed]
     pub async fn compare(&self, copy: CopyId) -> Result<Comparison, ClientError> {
         let own = self.linked(copy).await?;
         // First, so that retries cause no work on the disk.
         own.check_may_write()?;
+        if let Some(journals) = Journals::find(&own, true).await? {
+            return journals.compare(&own).await;
+        }
         let mut partner = Partner::connect(&own).await?;
         own.store().record_removals(copy, true).await?;
         let listing = own.listing().await?;
@@ -178,6 +193,9 @@ impl Mirrors {
         let own = self.linked(copy).await?;
         // A move has sealed the copy, so another one may be the home.
         own.check_may_write()?;
+        if let Some(journals) = Journals::find(&own, false).await? {
+            return journals.send(&own).await;
+        }
         own.acknowledge(Partner::connect(&own).await?.compare(MirrorOperation::Pull).await?).await
     }
 
@@ -185,19 +203,22 @@ impl Mirrors {
     #[boxed]
     pub async fn take_back(&self, copy: CopyId) -> Result<(), ClientError> {
         let own = self.linked(copy).await?;
+        if let Some(journals) = Journals::find(&own, false).await? {
+            return journals.take_back(&own).await;
+        }
         own.store().record_removals(copy, true).await?;
         Pull::begin(own).await?.merge().await
     }
 
     /// Replaces the damaged and missing objects of a copy that the other one has intact. An object is accepted only with the hash
-    /// that the own inventory has for it, unless that is unknown.
+    /// that the own records have for it, unless that is unknown.
     #[boxed]
     pub async fn repair(&self, copy: CopyId) -> Result<Repaired, ClientError> {
         let own = self.linked(copy).await?;
         let store = own.store().clone();
         store.prepare_merge(copy).await?;
         let damaged = store.damaged_names(copy);
-        let repaired = async { Pull::begin(own).await?.repair().await }.await;
+        let repaired = own.repair().await;
         store.note_repair_attempt(copy, damaged, repaired.is_ok());
         repaired
     }
@@ -206,7 +227,11 @@ impl Mirrors {
     #[doc(hidden)]
     #[boxed]
     pub async fn beyond_repair(&self, copy: CopyId) -> Result<BTreeSet<ObjectName>, ClientError> {
-        Pull::begin(self.linked(copy).await?).await?.beyond_repair().await
+        let own = self.linked(copy).await?;
+        match Journals::find(&own, false).await? {
+            Some(Journals { mut peer, other: Some(_) }) => Ok(own.replica().beyond_repair(&mut peer).await?),
+            _ => Pull::begin(own).await?.beyond_repair().await,
+        }
     }
 
     /// For a mirror: has the source compare the two copies.
@@ -243,6 +268,23 @@ impl Linked {
         &self.hosted.store
     }
 
+    fn peer(&self) -> Peer {
+        let partner = self.pairing.partner;
+        let (dialer, addresses) = self.mirrors.0.host.transfer_ports(&self.pairing.addresses);
+        let subject = Subject::Partner { from: self.copy(), to: partner.copy };
+        Peer::new(Reach::Remote { dialer, addresses, server: partner.server }, partner.copy, subject, None)
+    }
+
+    async fn repair(self) -> Result<Repaired, ClientError> {
+        self.remove_stale_damaged_locks().await?;
+        let Some(Journals { mut peer, other: Some(_) }) = Journals::find(&self, false).await? else {
+            return Pull::begin(self).await?.repair().await;
+        };
+        let _transfer = self.store().begin_transfer(self.copy()).await;
+        let repairs = self.replica().repair(&mut peer).await?;
+        Ok(Repaired::of(&repairs.repaired, repairs.is_stuck))
+    }
+
     /// Each change repeats this with the lock of the copy. So none takes effect after a move or a promotion, however long it has
     /// waited.
     fn check_may_write(&self) -> Result<(), ArchiveRefusal> {
@@ -251,6 +293,40 @@ impl Linked {
             return Err(Code::ServerBusy.because(format!("the link of {} has changed", self.copy())));
         }
         self.store().check_seal(self.copy(), self.link.fence)
+    }
+
+    /// Locks are not mirrored, so nothing can repair one. A newer one can still protect a prune, whose client then deletes it.
+    async fn remove_stale_damaged_locks(&self) -> Result<(), ArchiveRefusal> {
+        let (copy, now) = (self.copy(), self.mirrors.now());
+        let is_stale_lock = |stored: Stored| stored.is_lock() && now.since_ms(stored.arrived) >= STALE_AFTER_MS;
+        let mut locks = Vec::from_iter(self.store().damaged_names(copy));
+        locks.retain(|name| self.pairing.is_repository && Stored::parse(name).is_some_and(is_stale_lock));
+        if locks.is_empty() {
+            return Ok(());
+        }
+        let (fence, marker) = (self.link.fence, Stored::MERGE_MARKER.name());
+        self.change(move |copy| {
+            if locks.contains(&marker) && copy.catalogue().has_locks() {
+                copy.put_merge_marker(fence)?;
+                locks.retain(|name| *name != marker);
+            }
+            Ok(copy.remove(locks)?)
+        })
+        .await
+    }
+
+    /// Runs a job with the lock of the copy, if its link still allows changes.
+    async fn change<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut LockedCopy<'_>) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, ArchiveRefusal> {
+        let own = self.clone();
+        self.store()
+            .in_copy(self.copy(), move |copy| {
+                own.check_may_write()?;
+                work(copy)
+            })
+            .await
     }
 
     async fn listing(&self) -> Result<CopyListing, ArchiveRefusal> {

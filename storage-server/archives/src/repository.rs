@@ -18,6 +18,7 @@ mod quota;
 mod recent_puts;
 mod routing;
 mod runs;
+mod snapshots;
 mod terms_files;
 mod usage;
 
@@ -33,6 +34,9 @@ use tokio::time::Instant;
 pub use damaged_file::DamagedFile;
 pub use export::{ExportError, Exported, export};
 pub(crate) use quota::Session;
+pub(crate) use runs::STALE_AFTER_MS;
+pub(crate) use snapshots::SnapshotsRequest;
+pub use snapshots::{RollbackEffect, Snapshots};
 pub use terms_files::TermsFiles;
 
 use crate::{Host, service::Permits};

@@ -1,24 +1,34 @@
-//! What a copy must hold. It is the fold of the changes in its [inventory](crate::inventory), and accesses no disk.
+//! What a copy must hold. It is the fold of the changes in its [journal](crate::journal) or its [inventory](crate::inventory), and
+//! accesses no disk.
 //!
 //! The state is the only table of objects in memory. Whether the files match it is a separate question, whose answer is the
 //! [damage](crate::store) of the copy.
 //!
-//! A mirrored copy also has *removals*: the objects that were deleted or replaced, until the mirror knows of that. Without them, a
-//! deleted object would look like one that the copy has lost together with its entry.
+//! With a journal, a copy has a [`History`]. A mirrored copy without one has *removals* instead: the objects that were deleted or
+//! replaced, until the mirror knows of that. Without either, a deleted object would look like one that the copy has lost.
 
 mod catalogue;
+mod history;
+mod periods;
 mod stored;
 
 use std::{collections::BTreeMap, mem};
 
 use bursar_domain::{
-    Hash,
+    Hash, Timestamp,
     archive::{Generation, Size},
 };
-use bursar_protocol::{OBJECTS_MAX, ObjectInfo, ObjectName};
+use bursar_protocol::{OBJECTS_MAX, ObjectInfo, ObjectKind, ObjectName};
 
-pub(crate) use catalogue::{Catalogue, MassDeletions};
+pub(crate) use catalogue::{Catalogue, MassDeletions, Object};
+pub(crate) use history::{Fact, Head, History, Position, Rollback};
+pub(crate) use periods::Periods;
 pub(crate) use stored::Stored;
+
+/// A history knows so many recent changes, and one more for each [`OBJECTS_PER_RECENT`]. A copy that is further behind gets the
+/// whole state, which is then not much more than its changes.
+const RECENT_MIN: usize = 1_000;
+const OBJECTS_PER_RECENT: usize = 16;
 
 #[derive(Default, PartialEq, Eq)]
 pub(crate) struct State {
@@ -32,6 +42,8 @@ pub(crate) struct State {
     pub(crate) version: u64,
     /// Each [`removal`] with the version that made it. `None` if the copy is not mirrored.
     pub(crate) removals: Option<BTreeMap<Hash, u64>>,
+    /// `None` if the copy has no journal.
+    history: Option<History>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,6 +62,11 @@ pub(crate) enum Change {
     Removal(Hash, u64),
     /// The mirror knows the removals up to this version.
     Mirrored(u64),
+    /// Like `Put`, for the objects of a repository with a journal. The following ones need a journal, too.
+    Object(ObjectName, Entry, Periods),
+    /// See [`Catalogue::latest`].
+    Latest(Timestamp),
+    History(Fact),
 }
 
 /// Identifies an object with these contents that was deleted or replaced.
@@ -60,8 +77,9 @@ pub(crate) fn removal(name: &ObjectName, hash: Hash) -> Hash {
 impl Change {
     pub(crate) const fn object(&self) -> Option<&ObjectName> {
         match self {
-            Self::Put(name, _) | Self::Delete(name) => Some(name),
+            Self::Put(name, _) | Self::Object(name, ..) | Self::Delete(name) => Some(name),
             Self::Seal(_) | Self::RecordRemovals(_) | Self::Removal(..) | Self::Mirrored(_) => None,
+            Self::Latest(_) | Self::History(_) => None,
         }
     }
 }
@@ -97,13 +115,116 @@ impl State {
         state
     }
 
+    /// An empty one with a journal.
+    pub(crate) fn with_history() -> Self {
+        Self { history: Some(History::default()), ..Self::default() }
+    }
+
+    pub(crate) const fn history(&self) -> Option<&History> {
+        self.history.as_ref()
+    }
+
+    pub(crate) const fn has_journal(&self) -> bool {
+        self.history.is_some()
+    }
+
+    pub(crate) fn head(&self) -> Head {
+        self.history().map_or(Head::UNKNOWN, |history| history.head)
+    }
+
+    /// See [`History::includes`].
+    pub(crate) fn includes(&self, other: Head) -> bool {
+        self.history().map_or(other == Head::UNKNOWN, |history| history.includes(other))
+    }
+
+    /// See [`History::horizon`].
+    pub(crate) fn horizon(&self) -> Timestamp {
+        self.history().map(|history| history.horizon).unwrap_or_default()
+    }
+
+    pub(crate) fn has_given_up(&self, file: Stored) -> bool {
+        self.history().is_some_and(|history| history.given_up.contains(&file.upload()))
+    }
+
+    /// Whether no client can see the object, at any time. Its file can only repair another one, and cannot be damaged.
+    pub(crate) fn is_spare(&self, name: &ObjectName) -> bool {
+        self.catalogue.named(name).is_some_and(|object| object.periods.is_spare())
+    }
+
+    /// It is the same for two copies that show the same objects, and have given up the same ones.
+    pub(crate) fn visible_digest(&self) -> Hash {
+        let mut hasher = blake3::Hasher::new();
+        hasher.update(&self.catalogue.visible_digest.to_be_bytes());
+        for upload in self.history().iter().flat_map(|history| &history.given_up) {
+            hasher.update(upload.name().as_str().as_bytes());
+        }
+        Hash(hasher.finalize().into())
+    }
+
+    /// Like [`visible_digest`](Self::visible_digest). The two must also have the same head and the same trash.
+    pub(crate) fn whole_digest(&self) -> Hash {
+        let mut hasher = blake3::Hasher::new_derive_key("bursar journal digest 1");
+        hasher.update(&self.visible_digest().0).update(&self.catalogue.trash_digest.to_be_bytes());
+        hasher.update(Change::History(Fact::Head(self.head())).line().as_bytes());
+        Hash(hasher.finalize().into())
+    }
+
+    /// Begins a history, unless the state has one. Several files of one upload become one object and its spares.
+    pub(crate) fn start_history(&mut self) {
+        if self.has_journal() {
+            return;
+        }
+        self.history = Some(History::default());
+        self.version += 1;
+        let is_twin =
+            |object: &Object<'_>| self.catalogue.counterpart(object.file).is_some_and(|first| first.file != object.file);
+        let twins = Vec::from_iter(self.catalogue.all().filter(is_twin).map(|twin| (twin.file, twin.entry)));
+        for (twin, entry) in twins {
+            let Some(first) = self.catalogue.counterpart(twin) else { continue };
+            let of_twin = Periods::of_name(twin);
+            self.catalogue.insert(first.file, first.entry, first.periods.union(&of_twin));
+            self.catalogue.insert(twin, entry, Periods::of_spare(of_twin.last_change()));
+        }
+    }
+
+    /// The periods of a file that the journal lacks.
+    ///
+    /// Its put may have been acknowledged if it is newer than the last record, or if the journal `has_gaps`. Any other file belongs to
+    /// a sync that has not ended, or has returned with an older disk after its expiry.
+    pub(crate) fn periods_of_unrecorded(&self, file: Stored, has_gaps: bool) -> Periods {
+        let is_name_right = !self.history().is_some_and(|history| history.may_be_corrected(file));
+        let is_newer = file.arrived >= self.catalogue.latest && is_name_right && self.head().partial.is_none();
+        let is_known = self.catalogue.counterpart(file).is_some() || self.has_given_up(file);
+        if (has_gaps || is_newer) && !is_known {
+            Periods::of_name(file)
+        } else {
+            // The time in its name can be far in the future.
+            Periods::of_spare(if is_name_right { file.deleted.unwrap_or(file.arrived) } else { self.horizon() })
+        }
+    }
+
+    /// The change that gives an object this entry. Without `periods`, it keeps those that it has, or gets those of its name.
+    pub(crate) fn change_of(&self, name: ObjectName, entry: Entry, periods: Option<Periods>) -> Change {
+        let Some(file) = in_catalogue(&name).filter(|file| self.has_journal() && !file.is_lock()) else {
+            return Change::Put(name, entry);
+        };
+        let periods = periods.or_else(|| Some(self.catalogue.get(file)?.periods.clone()));
+        Change::Object(name, entry, periods.unwrap_or_else(|| Periods::of_name(file)))
+    }
+
+    /// The locks, and the objects whose names are not those of a repository.
+    pub(crate) fn local_objects(&self) -> impl Iterator<Item = (ObjectName, Entry)> {
+        let others = self.others.iter().map(|(name, entry)| (name.clone(), *entry));
+        self.catalogue.of_kind(ObjectKind::Locks).map(|lock| (lock.name(), lock.entry)).chain(others)
+    }
+
     pub(crate) const fn catalogue(&self) -> &Catalogue {
         &self.catalogue
     }
 
     pub(crate) fn get(&self, name: &ObjectName) -> Option<Entry> {
         match in_catalogue(name) {
-            Some(stored) => self.catalogue.get(stored),
+            Some(file) => self.catalogue.get(file).map(|object| object.entry),
             None => self.others.get(name).copied(),
         }
     }
@@ -111,11 +232,16 @@ impl State {
     /// They are not in the order of their names.
     pub(crate) fn objects(&self) -> impl Iterator<Item = (ObjectName, Entry)> {
         let others = self.others.iter().map(|(name, entry)| (name.clone(), *entry));
-        self.catalogue.entries().map(|(stored, entry)| (stored.name(), entry)).chain(others)
+        self.catalogue.all().map(|object| (object.name(), object.entry)).chain(others)
     }
 
     pub(crate) fn len(&self) -> usize {
         self.catalogue.len() + self.others.len()
+    }
+
+    /// The number of objects, and of the other facts that take about as much room.
+    pub(crate) fn weight(&self) -> usize {
+        self.len() + self.removals.as_ref().map_or(0, BTreeMap::len) + self.history().map_or(0, History::weight)
     }
 
     pub(crate) fn size(&self) -> Size {
@@ -145,6 +271,25 @@ impl State {
                     removals.retain(|_, version| *version > until);
                 }
             }
+            Change::Object(ref name, entry, ref periods) => self.describe(name, entry, periods),
+            Change::Latest(time) => self.catalogue.latest = time,
+            Change::History(fact) => self.history.iter_mut().for_each(|history| history.apply(fact)),
+        }
+        let recent_max = RECENT_MIN + self.len() / OBJECTS_PER_RECENT;
+        if let Some(history) = &mut self.history {
+            if let Some(file) = change.object().and_then(Stored::parse).filter(|file| !file.is_lock()) {
+                history.note_change(file.upload());
+            }
+            history.forget_all_but(recent_max);
+        }
+    }
+
+    fn describe(&mut self, name: &ObjectName, entry: Entry, periods: &Periods) {
+        let Some(file) = in_catalogue(name) else { return };
+        let former = self.catalogue.insert(file, entry, periods.clone());
+        self.count(former, Some(entry));
+        if let Some(history) = self.history.as_mut().filter(|_| periods.is_visible(None)) {
+            history.given_up.remove(&file.upload());
         }
     }
 
@@ -166,12 +311,17 @@ impl State {
     /// Returns the former entry.
     fn set(&mut self, name: &ObjectName, entry: Option<Entry>) -> Option<Entry> {
         let former = match (in_catalogue(name), entry) {
-            (Some(stored), _) => self.catalogue.set(stored, entry),
+            (Some(file), Some(entry)) => self.catalogue.insert(file, entry, Periods::of_name(file)),
+            (Some(file), None) => self.catalogue.remove(file),
             (None, Some(entry)) => self.others.insert(name.clone(), entry),
             (None, None) => self.others.remove(name),
         };
+        self.count(former, entry);
+        former
+    }
+
+    fn count(&mut self, former: Option<Entry>, entry: Option<Entry>) {
         self.bytes += u128::from(entry.map_or(0, |entry| entry.size));
         self.bytes -= u128::from(former.map_or(0, |former| former.size));
-        former
     }
 }

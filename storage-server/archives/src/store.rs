@@ -1,7 +1,8 @@
 //! The copies of archives on one store point.
 //!
 //! ```text
-//! job ──> CopyLock ──> LockedCopy ──┬── commit: inventory, files and state change together
+//! job ──> CopyLock ──> LockedCopy ──┬── commit: records, files and state change together
+//!                                   ├── history: deletions and rollbacks in a journal
 //!                                   ├── collector: removes objects
 //!                                   └── audit, integrity: compare the files with the state
 //! ```
@@ -13,6 +14,8 @@ mod accounts;
 mod audit;
 mod collector;
 mod commit;
+mod history;
+mod incoming;
 mod integrity;
 mod inventories;
 mod listing;
@@ -41,10 +44,10 @@ use bursar_domain::{
     archive::{CopyId, Report, Size},
     store_point::Quota,
 };
-use bursar_net::{Blocking, Folder};
+use bursar_net::{Blocking, Entropy, Folder, SystemEntropy};
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, PAGE_OBJECTS_MAX};
 use tokio::{
-    sync::{Notify, Semaphore, watch},
+    sync::{Notify, OwnedMutexGuard, Semaphore, watch},
     time::timeout,
 };
 use tracing::warn;
@@ -56,7 +59,9 @@ use crate::{
 };
 use accounts::{Account, Accounts};
 pub(crate) use accounts::{Limits, Reservation};
-pub(crate) use locked::{CopyLock, CopyLocks, LockedCopy};
+pub(crate) use commit::{Edit, NewFile};
+use locked::CopyLocks;
+pub(crate) use locked::{CopyLock, LockedCopy};
 pub use mirroring::ChangedCopies;
 pub(crate) use mirroring::{Arrival, CopyListing, Removals};
 pub(crate) use reserve::Priority;
@@ -119,16 +124,42 @@ pub(crate) type OpenFolder = Box<dyn Fn() -> io::Result<Box<dyn Folder>> + Send 
 
 struct Shared {
     blocking: Arc<dyn Blocking>,
-    open: OpenFolder,
-    open_duplicates: Option<OpenFolder>,
+    entropy: Arc<dyn Entropy>,
+    open: Arc<OpenFolder>,
+    open_duplicates: Option<Arc<OpenFolder>>,
+    /// Of the directories. See [`ArchiveStore::incoming`].
+    suffix: &'static str,
     batching: Batching,
     jobs: Arc<Semaphore>,
-    locks: CopyLocks,
+    locks: Arc<CopyLocks>,
+    /// Only one transfer from another copy at a time writes into a copy.
+    transfers: CopyLocks,
     accounts: Mutex<Accounts>,
     has_changes: watch::Sender<bool>,
     usage_changed: Notify,
     copies_changed: Notify,
     range_served: Notify,
+}
+
+impl Shared {
+    fn new(blocking: Arc<dyn Blocking>, open: Arc<OpenFolder>, open_duplicates: Option<Arc<OpenFolder>>) -> Self {
+        Self {
+            blocking,
+            entropy: Arc::new(SystemEntropy::new()),
+            open,
+            open_duplicates,
+            suffix: "",
+            batching: Batching::default(),
+            jobs: Arc::new(Semaphore::new(JOBS_MAX)),
+            locks: Arc::default(),
+            transfers: CopyLocks::default(),
+            accounts: Mutex::default(),
+            has_changes: watch::Sender::new(false),
+            usage_changed: Notify::new(),
+            copies_changed: Notify::new(),
+            range_served: Notify::new(),
+        }
+    }
 }
 
 impl ArchiveStore {
@@ -148,19 +179,14 @@ impl ArchiveStore {
     }
 
     fn of(blocking: Arc<dyn Blocking>, open: OpenFolder, open_duplicates: Option<OpenFolder>) -> Self {
-        Self(Arc::new(Shared {
-            blocking,
-            open,
-            open_duplicates,
-            batching: Batching::default(),
-            jobs: Arc::new(Semaphore::new(JOBS_MAX)),
-            locks: CopyLocks::default(),
-            accounts: Mutex::default(),
-            has_changes: watch::Sender::new(false),
-            usage_changed: Notify::new(),
-            copies_changed: Notify::new(),
-            range_served: Notify::new(),
-        }))
+        Self(Arc::new(Shared::new(blocking, Arc::new(open), open_duplicates.map(Arc::new))))
+    }
+
+    /// The source of the IDs of runs.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_entropy(self, entropy: Arc<dyn Entropy>) -> Self {
+        Self(Arc::new(Shared { entropy, ..Arc::into_inner(self.0).expect("the store is new") }))
     }
 
     #[doc(hidden)]
@@ -265,6 +291,16 @@ impl ArchiveStore {
         Ok(())
     }
 
+    /// The name of a copy's directory, and of the duplicate of its records.
+    fn name_of(&self, copy: CopyId) -> String {
+        format!("{copy}{}", self.0.suffix)
+    }
+
+    /// Waits until no other transfer writes into the copy.
+    pub(crate) async fn begin_transfer(&self, copy: CopyId) -> OwnedMutexGuard<()> {
+        self.0.transfers.of(copy).lock_owned().await
+    }
+
     pub(crate) fn root(&self) -> Result<Box<dyn Folder>, ArchiveRefusal> {
         (self.0.open)().map_err(|error| Code::StorePointOffline.because(format!("cannot open the store point: {error}")))
     }
@@ -322,7 +358,7 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn measure(folder: &dyn Folder, prefix: &str) -> io::Result<u64> {
+pub(crate) fn measure(folder: &dyn Folder, prefix: &str) -> io::Result<u64> {
     object_names(folder, prefix)?.iter().try_fold(0, |sum: u64, name| {
         Ok(sum.saturating_add(object::stored_bytes(folder, &file_name(prefix, name))?.unwrap_or(0)))
     })

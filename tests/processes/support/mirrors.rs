@@ -1,7 +1,7 @@
 //! A second destination at another site, which mirrors the first one. The disks tell what a mirror has.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fs,
     path::{Path, PathBuf},
 };
@@ -96,14 +96,32 @@ pub fn file_names(directory: &Path) -> BTreeSet<String> {
     entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect()
 }
 
-/// Whether a file is in the trash of a repository: its name ends with two times.
-pub fn is_in_trash(file: &str) -> bool {
-    file.matches('.').count() == 4
+/// For each file that the journal of a repository has: whether it is visible. `None` if the copy has no journal.
+fn journal_of(directory: &Path) -> Option<BTreeMap<String, bool>> {
+    let text = fs::read_to_string(directory.join("journal")).ok()?;
+    let mut files = BTreeMap::new();
+    for line in text[..text.rfind(" commit ")?].lines() {
+        match line.split(' ').collect::<Vec<_>>()[..] {
+            [_checksum, "put", name, _size, _hash, periods] => _ = files.insert(format!("object.{name}"), periods.ends_with('-')),
+            [_checksum, "delete", name] => _ = files.remove(&format!("object.{name}")),
+            _ => {}
+        }
+    }
+    Some(files)
+}
+
+/// The files in the trash of a repository.
+pub fn trash_of(directory: &Path) -> BTreeSet<String> {
+    journal_of(directory).into_iter().flatten().filter(|(_, is_visible)| !is_visible).map(|(file, _)| file).collect()
 }
 
 /// The files of the objects in a copy, without the locks and the trash of a repository.
 pub fn object_files(directory: &Path) -> BTreeSet<String> {
-    let is_object = |file: &String| file.starts_with("object.") && !file.starts_with("object.locks.") && !is_in_trash(file);
+    let journal = journal_of(directory);
+    // Without a journal, the name of a file in the trash ends with two times.
+    let is_visible =
+        |file: &String| journal.as_ref().map_or(file.matches('.').count() < 4, |journal| journal.get(file) == Some(&true));
+    let is_object = |file: &String| file.starts_with("object.") && !file.starts_with("object.locks.") && is_visible(file);
     file_names(directory).into_iter().filter(is_object).collect()
 }
 

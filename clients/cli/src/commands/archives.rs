@@ -10,6 +10,7 @@ mod objects;
 pub(super) mod promotion;
 mod put;
 pub(super) mod repositories;
+mod rollback;
 mod tickets;
 pub(crate) mod views;
 

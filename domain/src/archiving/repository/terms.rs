@@ -20,8 +20,8 @@ use crate::{
 };
 
 use super::{
-    Acceptance, Batch, Credential, Event, Loss, Repository, Restriction, Rollback, credentials, emit, find, loss, next_cursor,
-    restriction,
+    Acceptance, Batch, Correction, Credential, Event, Loss, Repository, Restriction, Rollback, credentials, emit, find, loss,
+    next_cursor, restriction,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,6 +60,8 @@ pub struct Terms {
     /// The home updates it when it carries out an acceptance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub loss: Option<Loss>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub correction: Option<Correction>,
 }
 
 /// A home has stored terms, and has carried them out.
@@ -101,6 +103,7 @@ impl Terms {
         }
         self.rollback = self.rollback.filter(|rollback| rollback.requested > former.issued || former.rollback == Some(*rollback));
         self.acceptance = self.acceptance.filter(|it| it.requested > former.issued || former.acceptance == Some(*it));
+        self.correction = self.correction.filter(|it| it.requested > former.issued || former.correction == Some(*it));
         if self.home.copy.guid == former.home.copy.guid {
             self.loss = self.loss.max(former.loss);
             self.trash_horizon = self.trash_horizon.max(former.trash_horizon);
@@ -127,6 +130,7 @@ impl Terms {
             lost: Vec::new(),
             acceptance: repository.acceptance,
             loss: repository.loss,
+            correction: None,
         }
     }
 }
@@ -139,8 +143,9 @@ fn can_have_terms(archive: &Archive) -> bool {
 /// Whether the archive needs other terms than those that were issued last.
 pub(super) fn are_outdated(state: &State, archive: &Archive, repository: &Repository) -> bool {
     let is_current = |terms: &Terms| {
-        let Terms { issued, fence, last_deletion, .. } = *terms;
-        issued.epoch == state.epoch() && *terms == Terms { issued, fence, last_deletion, ..Terms::of(state, archive, repository) }
+        let Terms { issued, fence, last_deletion, correction, .. } = *terms;
+        let required = Terms { issued, fence, last_deletion, correction, ..Terms::of(state, archive, repository) };
+        issued.epoch == state.epoch() && *terms == required
     };
     can_have_terms(archive) && !repository.terms.as_ref().is_some_and(is_current)
 }
@@ -171,9 +176,15 @@ pub(crate) fn refresh_terms(draft: &mut Draft<'_>, id: ArchiveId) {
 
 /// Issues new terms even if only their fencing token changes.
 pub(crate) fn reissue_terms(draft: &mut Draft<'_>, id: ArchiveId) {
+    let unconfirmed = find(draft.state(), id).filter(|(_, repository)| repository.awaits_receipt);
+    let correction = unconfirmed.and_then(|(_, repository)| repository.terms.as_ref()?.correction);
+    issue(draft, id, correction);
+}
+
+pub(super) fn issue(draft: &mut Draft<'_>, id: ArchiveId, correction: Option<Correction>) {
     let state = draft.state();
     if let Some((archive, repository)) = find(state, id).filter(|(archive, _)| can_have_terms(archive)) {
-        let terms = Box::new(Terms::of(state, archive, repository));
+        let terms = Box::new(Terms { correction, ..Terms::of(state, archive, repository) });
         let changes_quota = repository.terms.as_ref().is_none_or(|former| former.quota != terms.quota);
         emit(draft, id, Event::TermsIssued { terms });
         if changes_quota {

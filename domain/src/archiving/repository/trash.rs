@@ -158,7 +158,7 @@ pub(super) fn roll_back(draft: &mut Draft<'_>, id: ArchiveId, to: Timestamp) -> 
     credentials::await_credential(draft, id);
     let rollback = Rollback { to, requested: next_cursor(draft.state()) };
     emit(draft, id, Event::RollbackRequested { rollback });
-    // The move would copy most objects again, under their new names.
+    // Without a journal, the move would copy most objects again, under their new names.
     moving.into_iter().for_each(|moving| archive_move::end(draft, moving, End::Obsolete));
     Ok(())
 }

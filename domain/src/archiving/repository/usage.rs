@@ -7,12 +7,13 @@ use crate::{
     archive::{Archive, CopyId},
     cursor::Epoch,
     draft::Draft,
+    level::Level,
     nouns::ArchiveId,
     state::State,
     time::Timestamp,
 };
 
-use super::{Batch, Event, Repository, emit, find, review::update_overdue};
+use super::{Batch, Event, Repository, correction, emit, find, review::update_overdue};
 
 /// Its times are those of the home.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,6 +61,9 @@ impl Usage {
 
 /// The caller updates the alerts.
 pub(crate) fn record_usage(draft: &mut Draft<'_>, id: ArchiveId, mut usage: Usage) {
+    if !correction::check(draft, id, usage) {
+        return;
+    }
     let now = draft.now();
     let state = draft.state();
     let Some((archive, repository)) = find(state, id) else { return };
@@ -75,7 +79,7 @@ pub(crate) fn record_usage(draft: &mut Draft<'_>, id: ArchiveId, mut usage: Usag
     let is_new = !trash.is_held || usage.mass_deletion > former.mass_deletion;
     // The hold of its source covers a mirror.
     let must_hold = is_new && !archive.is_mirror() && usage.mass_deletion > Some(trash.accepted_until);
-    let have_vanished = have_snapshots_vanished(state, archive, repository, usage);
+    let have_vanished = have_snapshots_vanished(state, archive, repository, usage, now);
     if usage != former || batch.is_some() {
         emit(draft, id, Event::Measured { usage, batch });
         // Only the leader says that a backup is late: the ledger time can be ahead of all clocks.
@@ -92,7 +96,7 @@ pub(crate) fn record_usage(draft: &mut Draft<'_>, id: ArchiveId, mut usage: Usag
 
 /// Whether the home lacks snapshots that it has reported, and that were neither deleted nor given up. A machine that returns to an
 /// older state as a whole has no record of its loss, so only the ledger can notice it.
-fn have_snapshots_vanished(state: &State, archive: &Archive, repository: &Repository, usage: Usage) -> bool {
+fn have_snapshots_vanished(state: &State, archive: &Archive, repository: &Repository, usage: Usage, now: Timestamp) -> bool {
     let former = repository.usage;
     let is_comparable = repository.measured_by == Some(Reporter { copy: archive.home.copy, epoch: state.epoch() });
     let may_be_given_up =
@@ -100,6 +104,8 @@ fn have_snapshots_vanished(state: &State, archive: &Archive, repository: &Reposi
     // A deletion is never earlier than the arrival of its object.
     let latest_change = usage.last_snapshot.max(usage.last_deletion);
     let has_deleted = usage.last_deletion > former.last_deletion || usage.trash_bytes > former.trash_bytes;
-    let are_fewer = latest_change < former.last_snapshot || (usage.snapshots < former.snapshots && !has_deleted);
+    let was_corrected = state.level() >= Level::SEVENTH && former.last_snapshot > Some(now);
+    let are_fewer =
+        (latest_change < former.last_snapshot && !was_corrected) || (usage.snapshots < former.snapshots && !has_deleted);
     are_fewer && is_comparable && !may_be_given_up && !archive.is_mirror()
 }

@@ -49,6 +49,21 @@ fn rejection(fleet: &mut Fleet, command: archive::Command) -> Rejection {
 }
 
 #[test]
+fn home_must_correct_a_time_in_the_future() {
+    let mut fleet = a_repository();
+    let ahead = fleet.now.plus_ms(20 * DAY_MS);
+
+    fleet.report_usage(ARCHIVE, Usage { snapshots: 1, last_snapshot: Some(ahead), last_deletion: Some(ahead), ..Usage::EMPTY });
+
+    let repository = fleet.repository(ARCHIVE);
+    assert_eq!(repository.usage, Usage::EMPTY);
+    assert_eq!(repository.trash.batches, []);
+    let correction = repository.terms.as_ref().and_then(|terms| terms.correction).expect("a correction");
+    assert_eq!(correction.reported, ahead);
+    assert!(correction.at <= fleet.now);
+}
+
+#[test]
 fn clock_of_the_home_does_not_shorten_the_delay() {
     let mut fleet = a_repository();
     let long_ago = Timestamp(1_000);
@@ -97,9 +112,9 @@ fn acceptance_covers_a_mass_deletion_that_was_undone() {
 #[test]
 fn rollback_does_not_end_the_hold() {
     let mut fleet = a_repository();
-    // The clock of the home is ahead.
-    let (first, between) = (fleet.now.plus_ms(DAY_MS), fleet.now.plus_ms(2 * DAY_MS));
+    let (first, between) = (fleet.now, fleet.now.plus_ms(DAY_MS));
     delete(&mut fleet, first, true);
+    fleet.wait_ms(2 * DAY_MS);
     delete(&mut fleet, first.plus_ms(2 * DAY_MS), true);
     fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, Command::RollBack { to: between }));
     fleet.store_terms(ARCHIVE);
@@ -332,6 +347,7 @@ loss: None,
         let mut fleet = a_repository();
         let (first, second) = (fleet.now, Some(fleet.now.plus_ms(DAY_MS)));
         delete(&mut fleet, first, true);
+        fleet.wait_ms(DAY_MS);
         let copy = fleet.archive(ARCHIVE).home.copy;
         let usage = Usage { last_deletion: second, mass_deletion: Some(first), ..Usage::EMPTY };
         when_reported(&fleet, ServerId(1), [Report::Usage { copy, usage }]).then_kinds(&["archive.usage_measured"]);

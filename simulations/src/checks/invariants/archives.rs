@@ -15,6 +15,7 @@ use bursar_domain::{ArchiveId, Cursor, DestinationId, Hash, State, mirror};
 use bursar_protocol::ObjectName;
 use bytes::Bytes;
 
+use super::copies::files_of_copy;
 use super::{FaultContext, InvariantViolation, broken};
 use crate::system::fleet::Fleet;
 use crate::workload::{Acknowledged, Backups, OFFSITE};
@@ -78,7 +79,8 @@ fn is_on_any_disk(state: &State, fleet: &Fleet, name: &ObjectName, stored: &(Has
 pub(super) fn copies_on<'f>(fleet: &'f Fleet, store_point: &StorePoint) -> impl Iterator<Item = Files> + use<'f> {
     let (disks, directory) = (fleet.disks_of(store_point.server), directory_of(store_point));
     let copies = disks.durable_entries(&directory).unwrap_or_default().into_keys();
-    copies.filter_map(move |copy| disks.durable_entries(&directory.join(copy)))
+    let server = store_point.server;
+    copies.filter_map(move |copy| files_of_copy(fleet, server, &directory.join(copy)))
 }
 
 /// Checks that each object that was put and not deleted is intact in one of the copies, which are in `place`.

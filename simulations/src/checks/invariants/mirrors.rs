@@ -12,7 +12,10 @@ use bursar_domain::{DestinationId, State};
 use bursar_protocol::{ObjectKey, ObjectKind};
 use bytes::Bytes;
 
-use super::archives::{Files, copies_on, directory_of_copy, file_of_object, is_intact, may_stay_damaged, object_of_file};
+use super::archives::{
+    Files, OBJECT_PREFIX, copies_on, directory_of_copy, file_of_object, is_intact, may_stay_damaged, object_of_file,
+};
+use super::copies::files_of_copy;
 use super::repositories::StoredFile;
 use super::{FaultContext, InvariantViolation, broken};
 use crate::system::fleet::Fleet;
@@ -94,10 +97,11 @@ fn check_repository(repository: &Repository, files: &Files) -> Result<(), String
     Ok(())
 }
 
-/// The objects that the inventory of a copy has, but no file. That is damage, which the copy reports and has repaired.
+/// The objects that the records of a copy have, but no file. That is damage, which the copy reports and has repaired.
 fn recorded_losses(files: &Files) -> Vec<ObjectKey> {
     let inventory = String::from_utf8_lossy(files.get("inventory").and_then(Option::as_deref).unwrap_or_default());
-    let mut names = BTreeSet::new();
+    let without_file = files.iter().filter(|(_, contents)| contents.is_none());
+    let mut names: BTreeSet<_> = without_file.filter_map(|(file, _)| file.strip_prefix(OBJECT_PREFIX)).collect();
     for line in inventory.lines() {
         match line.split(' ').collect::<Vec<_>>()[..] {
             [_checksum, "put", name, ..] => _ = names.insert(name),
@@ -105,7 +109,11 @@ fn recorded_losses(files: &Files) -> Vec<ObjectKey> {
             _ => {}
         }
     }
-    let with_file: BTreeSet<_> = files.keys().filter_map(|name| Some(StoredFile::parse(name)?.key)).collect();
+    let with_file: BTreeSet<_> = files
+        .iter()
+        .filter(|(_, contents)| contents.is_some())
+        .filter_map(|(name, _)| Some(StoredFile::parse(name)?.key))
+        .collect();
     let recorded = names.into_iter().filter_map(|name| StoredFile::of_object(name).filter(|stored| stored.deleted.is_none()));
     recorded.map(|stored| stored.key).filter(|key| !with_file.contains(key)).collect()
 }
@@ -161,8 +169,14 @@ pub(crate) fn sources(state: &State) -> impl Iterator<Item = &Archive> {
 pub(crate) fn holds_unrepairable_trash(state: &State, fleet: &Fleet, source: &Archive) -> bool {
     let is_unrepairable = |damaged: &Archive, other: &Archive| {
         let Some(Damage::Objects { first, .. }) = &damaged.damage else { return false };
-        let Some(StoredFile { key, deleted: Some(_), .. }) = StoredFile::of_object(first) else { return false };
-        files_of_home(state, fleet, other).keys().filter_map(|file| StoredFile::parse(file)).all(|stored| stored.key != key)
+        let Some(StoredFile { key, .. }) = StoredFile::of_object(first) else { return false };
+        let with_key = |archive| {
+            files_of_home(state, fleet, archive)
+                .into_iter()
+                .filter(move |(file, _)| StoredFile::parse(file).is_some_and(|it| it.key == key))
+        };
+        let is_in_trash = with_key(damaged).any(|(file, _)| StoredFile::parse(&file).is_some_and(|it| it.deleted.is_some()));
+        is_in_trash && with_key(other).all(|(_, contents)| contents.is_none())
     };
     source.repository.as_ref().is_some_and(|repository| repository.trash.is_held)
         && mirror::partner(state, source).is_some_and(|mirror| is_unrepairable(mirror, source) || is_unrepairable(source, mirror))
@@ -177,7 +191,7 @@ pub(crate) fn lasting_files(state: &State, fleet: &Fleet, archive: &Archive) -> 
 }
 
 fn files_of_home(state: &State, fleet: &Fleet, archive: &Archive) -> Files {
-    fleet.disks_of(archive.home.server).durable_entries(&directory_of_copy(state, archive.home)).unwrap_or_default()
+    files_of_copy(fleet, archive.home.server, &directory_of_copy(state, archive.home)).unwrap_or_default()
 }
 
 /// The objects of a repository, without its trash.

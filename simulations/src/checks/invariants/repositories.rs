@@ -12,6 +12,7 @@ use bursar_protocol::{ObjectKey, ObjectKind};
 use bytes::Bytes;
 
 use super::archives::{OBJECT_PREFIX, directory_of, directory_of_copy};
+use super::copies::files_of_copy;
 use super::{InvariantViolation, broken};
 use crate::system::fleet::Fleet;
 use crate::workload::restic::{Repository, Snapshot};
@@ -23,7 +24,7 @@ pub(super) fn check_new(state: &State, fleet: &Fleet, repositories: &[Repository
     for repository in repositories {
         let Some(archive) = state.archives().get(repository.archive) else { continue };
         let mut files = Files::default();
-        files.add(repository, fleet.disks_of(archive.home.server).durable_entries(&directory_of_copy(state, archive.home)));
+        files.add(repository, files_of_copy(fleet, archive.home.server, &directory_of_copy(state, archive.home)));
         // The journal that is compared here can lag behind a move, and a drain leaves unreadable objects in its source.
         if files.check(repository).is_err() {
             for store_point in state.store_points().iter() {
@@ -31,7 +32,7 @@ pub(super) fn check_new(state: &State, fleet: &Fleet, repositories: &[Repository
                 let copies = disks.durable_entries(&directory).unwrap_or_default().into_keys();
                 for copy in copies {
                     if copy.starts_with(&archive.guid.to_string()) {
-                        files.add(repository, disks.durable_entries(&directory.join(copy)));
+                        files.add(repository, files_of_copy(fleet, store_point.server, &directory.join(copy)));
                     } else if mirror::all_of(state, archive).any(|row| copy.starts_with(&row.guid.to_string())) {
                         files.add_repairs(repository, disks.durable_entries(&directory.join(copy)));
                     }
@@ -46,7 +47,7 @@ pub(super) fn check_new(state: &State, fleet: &Fleet, repositories: &[Repository
     Ok(())
 }
 
-/// What the name of a file in a repository says. It is `object.TYPE.ID.ARRIVED`, with a further time in the trash.
+/// What the name of a file in a repository [says](super::copies). It is `object.TYPE.ID.ARRIVED`, with a further time in the trash.
 #[derive(Clone, Copy)]
 pub(crate) struct StoredFile {
     pub key: ObjectKey,

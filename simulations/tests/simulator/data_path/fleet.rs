@@ -10,7 +10,7 @@ use bursar_domain::{
     archive::{CopyId, Damage, Location},
     archive_move::{Progress, Route, digest_with_damage},
     mirror::{Link, Pairing, Role},
-    repository::{Acceptance, Access, Credential, Rollback, Terms},
+    repository::{Acceptance, Access, Correction, Credential, Rollback, Terms},
     server::{Addresses, Ports},
     store_point::Quota,
     text::Address,
@@ -51,6 +51,8 @@ pub struct Fleet {
     pub home: Archive,
     pub mirror: Archive,
     pub refuses_deletions: bool,
+    pub keeps_journals: bool,
+    correction: Option<Correction>,
     backup_credential: u32,
     backup_credential_issued: Cursor,
     cursor: Cursor,
@@ -84,6 +86,8 @@ impl Fleet {
             home: Archive::new(SERVERS[0], cursor(2), 0),
             mirror: Archive::new(SERVERS[1], cursor(3), 0),
             refuses_deletions: false,
+            keeps_journals: false,
+            correction: None,
             backup_credential: FIRST_BACKUP,
             backup_credential_issued: cursor(1),
             cursor: cursor(4),
@@ -159,6 +163,11 @@ impl Fleet {
         self.home.rollback = Some(Rollback { to: self.time_of(to), requested: self.next_cursor() });
     }
 
+    /// The home has reported a time in the future.
+    pub fn order_correction(&mut self, reported: Timestamp) {
+        self.correction = Some(Correction { reported, at: self.machine(Side::Home).clock.now(), requested: self.next_cursor() });
+    }
+
     pub const fn accept_loss(&mut self, side: Side, objects: u64) {
         let acceptance = Some(Acceptance { objects, needs_other_copy: false, requested: self.next_cursor() });
         match side {
@@ -169,6 +178,7 @@ impl Fleet {
 
     /// The receipt for the terms has arrived.
     pub const fn end_orders(&mut self) {
+        self.correction = None;
         self.home.rollback = None;
         self.home.acceptance = None;
         self.mirror.acceptance = None;
@@ -233,12 +243,16 @@ impl Fleet {
             lost: Vec::new(),
             acceptance: archive.acceptance,
             loss: None,
+            correction: self.correction.filter(|_| side == Side::Home),
         }
     }
 
     pub async fn deliver_terms(&self, side: Side) -> Attempt {
         let Machine { process, clock, .. } = self.machine(side);
         let terms = process.terms.store(self.terms(side)).await?;
+        if self.keeps_journals {
+            process.store.keep_journal(&terms).await?;
+        }
         let terms = process.store.carry_out(&process.terms, terms, &BTreeSet::new(), clock.now()).await?;
         process.store.expire_trash(&terms).await?;
         Ok(())

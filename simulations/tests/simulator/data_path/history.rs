@@ -43,6 +43,9 @@ pub enum Step {
     /// Reads each object at each moment.
     Restore,
 
+    /// As the first step, it keeps the copies from getting journals until a step needs them.
+    BeforeUpgrade,
+    Upgrade,
     RollBack {
         to: Moment,
     },
@@ -69,6 +72,23 @@ pub enum Step {
     RevertDisk,
     Kill(Side),
     PowerLoss,
+}
+
+impl Step {
+    /// The model is exact without a journal only for the other steps.
+    pub const fn needs_journal(self) -> bool {
+        !matches!(
+            self,
+            Self::BeforeUpgrade
+                | Self::Put(..)
+                | Self::Delete(..)
+                | Self::Sync
+                | Self::Move
+                | Self::SaveDisk(_)
+                | Self::Kill(_)
+                | Self::PowerLoss
+        )
+    }
 }
 
 /// Each history ends with these, so that no damage and no difference in the mirror stays unseen.
@@ -102,8 +122,8 @@ impl History {
             }
         }
         let objects = &Object::ALL[dice.within(0..4)..];
-        let mut steps = Vec::new();
-        for moment in 1..=length {
+        let mut steps = Vec::from_iter(dice.chance(30).then_some(Step::BeforeUpgrade));
+        for moment in steps.len() as Moment + 1..=length {
             let draw = dice.pick(&kinds);
             let step = draw(&mut Choices { dice, objects, moment, earlier: &steps });
             steps.push(step);

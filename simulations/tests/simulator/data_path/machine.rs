@@ -2,7 +2,10 @@
 
 use std::{
     path::{Path, PathBuf},
-    sync::{Arc, LazyLock, Mutex},
+    sync::{
+        Arc, LazyLock, Mutex,
+        atomic::{AtomicU64, Ordering},
+    },
     time::Duration,
 };
 
@@ -19,8 +22,8 @@ use bursar_domain::{
     store_point::Quota,
 };
 use bursar_net::{
-    Acceptor, Address, ConnectionLimits, ConnectionMeter, Connector, Dialer, Folder, LocalNode, Member, Network, NodeKey,
-    PeerPort, ShutdownTrigger, Transport, Volumes, serve_peers, shutdown_channel,
+    Acceptor, Address, ConnectionLimits, ConnectionMeter, Connector, Dialer, Entropy, Folder, LocalNode, Member, Network,
+    NodeKey, PeerPort, ShutdownTrigger, Transport, Volumes, serve_peers, shutdown_channel,
 };
 use bursar_simulations::{
     disk::{Disks, Snapshot},
@@ -80,6 +83,17 @@ pub struct World {
     pub trap: Arc<Trap>,
     pub active_move: Mutex<Option<Route>>,
     pub leftover: Mutex<Option<Pair>>,
+    run_ids: Arc<Counter>,
+}
+
+/// It takes the place of random numbers, so that a history can be repeated.
+#[derive(Default)]
+struct Counter(AtomicU64);
+
+impl Entropy for Counter {
+    fn fill(&self, bytes: &mut [u8]) {
+        bytes.copy_from_slice(&self.0.fetch_add(1, Ordering::Relaxed).to_be_bytes());
+    }
 }
 
 pub struct Machine {
@@ -209,7 +223,7 @@ impl Process {
         let files = FileAccess::new(disks, &world.trap);
         let blocking = Arc::new(TaskBlocking);
         let store = ArchiveStore::with_duplicates(blocking.clone(), files.opener(STORE_POINT), files.opener(DUPLICATES));
-        let store = store.with_batching(BATCHING);
+        let store = store.with_batching(BATCHING).with_entropy(world.run_ids.clone());
         let terms = TermsFiles::new(blocking.clone(), files.opener("/terms"));
         let links = LinkFiles::new(blocking, files.opener("/links"));
         let dialer = Dialer {

@@ -1,7 +1,7 @@
 //! What a repository should show: a list of visible sets.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt,
     ops::{BitAnd, BitOr, BitOrAssign, Sub},
 };
@@ -43,12 +43,30 @@ pub struct Model {
     pub past: BTreeMap<Moment, Objects>,
     /// Earlier moments have left the trash.
     pub horizon: Moment,
+    /// Earlier ones had left the trash of a former home, so the ledger allows no rollback to them.
+    pub complete_from: Moment,
+    pub rollbacks: BTreeSet<Rollback>,
+    pub given_up: Objects,
     pub refuses_deletions: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Rollback {
+    pub at: Moment,
+    pub to: Moment,
 }
 
 impl Model {
     pub fn empty(horizon: Moment) -> Self {
-        Self { visible: Objects::NONE, past: BTreeMap::from([(horizon, Objects::NONE)]), horizon, refuses_deletions: false }
+        Self {
+            visible: Objects::NONE,
+            past: BTreeMap::from([(horizon, Objects::NONE)]),
+            horizon,
+            complete_from: horizon,
+            rollbacks: BTreeSet::new(),
+            given_up: Objects::NONE,
+            refuses_deletions: false,
+        }
     }
 
     pub fn put(&mut self, object: Object, client: Client) -> Result<(), Code> {
@@ -73,17 +91,20 @@ impl Model {
 
     /// The last recorded moment up to this one, unless it has left the trash.
     pub fn reachable(&self, moment: Moment) -> Option<Moment> {
-        self.past.range(..=moment).next_back().map(|(moment, _)| *moment).filter(|moment| *moment >= self.horizon)
+        self.past.range(..=moment).next_back().map(|(moment, _)| *moment).filter(|moment| *moment >= self.earliest())
+    }
+
+    pub fn earliest(&self) -> Moment {
+        self.horizon.max(self.complete_from)
+    }
+
+    fn at(&self, moment: Moment) -> Objects {
+        self.past.range(..=moment).next_back().map_or(Objects::NONE, |(_, objects)| *objects)
     }
 
     /// The objects that are visible at some time from `moment` on.
     pub fn ever_visible(&self, moment: Moment) -> Objects {
         self.past.range(moment..).fold(self.visible, |objects, (_, visible)| objects | *visible)
-    }
-
-    /// The objects that are visible at all times from `moment` on.
-    pub fn always_visible(&self, moment: Moment) -> Objects {
-        self.past.range(moment..).fold(self.visible, |objects, (_, visible)| objects & *visible)
     }
 
     /// The visible objects and the trash.
@@ -92,6 +113,7 @@ impl Model {
     }
 
     pub fn lose(&mut self, lost: Objects) {
+        self.given_up |= lost;
         for objects in self.past.values_mut().chain([&mut self.visible]) {
             *objects = *objects - lost;
         }
@@ -102,12 +124,42 @@ impl Model {
         for moment in home.past.keys().filter(|moment| **moment >= self.horizon) {
             self.past.entry(*moment).or_insert(self.visible);
         }
-        Self { refuses_deletions: home.refuses_deletions, ..self }
+        Self { refuses_deletions: home.refuses_deletions, complete_from: home.earliest(), ..self }
+    }
+
+    /// Repeats the rollbacks from the first one on that only `other` has made.
+    pub fn repeat_rollbacks_of(&mut self, other: &Self) {
+        let Some(&first) = other.rollbacks.difference(&self.rollbacks).next() else { return };
+        for Rollback { at, to } in (&self.rollbacks | &other.rollbacks).split_off(&first) {
+            self.visible = self.at(to);
+            self.past.split_off(&at);
+            self.past.insert(at, self.visible);
+        }
+    }
+
+    /// At each moment, it shows what either has shown.
+    pub fn join(&mut self, other: &Self) {
+        self.take_past(other, |own, of_other| own | of_other);
+        self.visible |= other.visible;
+    }
+
+    pub fn catch_up_with(&mut self, other: &Self) {
+        self.take_past(other, |_, of_other| of_other);
+        self.visible = other.visible;
+    }
+
+    fn take_past(&mut self, other: &Self, combine: fn(Objects, Objects) -> Objects) {
+        let moments = self.past.keys().chain(other.past.keys()).filter(|moment| **moment >= self.earliest());
+        let combined: Vec<_> = moments.map(|moment| (*moment, combine(self.at(*moment), other.at(*moment)))).collect();
+        self.past.extend(combined);
+        self.rollbacks.extend(&other.rollbacks);
+        self.given_up |= other.given_up;
     }
 }
 
 impl Objects {
     pub const NONE: Self = Self(0);
+    pub const ALL: Self = Self(0b1111);
 
     pub fn is_empty(self) -> bool {
         self == Self::NONE

@@ -10,12 +10,10 @@ use bursar_simulations::disk::Snapshot;
 use super::{
     fleet::{Attempt, Fleet},
     history::{Entry, Harm, History, Side, Step},
-    known_failures::{KnownFailure, Tolerance},
     machine::{Machine, write_back},
-    model::{Client, Model, Moment, Object, Objects},
+    model::{Client, Model, Moment, Object, Objects, Rollback},
     trap::Effect,
 };
-use judge::Leeway;
 use risks::Risks;
 
 /// A procedure starts again for each damaged object that it finds.
@@ -26,10 +24,10 @@ const TWENTY_DAYS_MS: u64 = 20 * 24 * 60 * 60 * 1_000;
 type Verdict<T = ()> = Result<T, String>;
 
 /// Returns the number of file operations of each step.
-pub fn run(history: &History, tolerance: Tolerance) -> Verdict<Vec<u64>> {
+pub fn run(history: &History) -> Verdict<Vec<u64>> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
     runtime.block_on(async {
-        let mut run = Run::start(tolerance).await;
+        let mut run = Run::start().await;
         let mut operations = Vec::new();
         for entry in &history.0 {
             operations.push(run.apply(entry).await.map_err(|finding| format!("step {}: {finding}", entry.moment))?);
@@ -40,29 +38,28 @@ pub fn run(history: &History, tolerance: Tolerance) -> Verdict<Vec<u64>> {
 
 struct Run {
     fleet: Fleet,
-    tolerance: Tolerance,
     model: Model,
     mirror: Mirror,
     risks: Risks,
     former_home: Option<FormerHome>,
     saved_disk: Option<SavedDisk>,
-    /// How the current step may differ from the model.
-    leeway: Leeway,
+    is_before_upgrade: bool,
+    /// The objects for which the model does not predict the current step. It takes over what the device sees.
+    left_open: Objects,
 }
 
 struct Mirror {
     /// That of the home at the last pass.
     model: Model,
-    /// Since the last pass.
-    changed: Objects,
-    revived: Objects,
-    /// The known failures that have affected it. They show after a promotion.
-    leeway: Leeway,
+    /// Whether the home has changed since.
+    is_behind: bool,
+    /// `false` while it has only what it got before the upgrade.
+    has_history: bool,
 }
 
 impl Mirror {
     fn new(home: &Model) -> Self {
-        Self { model: Model::empty(home.horizon), changed: home.needed(), revived: Objects::NONE, leeway: Leeway::default() }
+        Self { model: Model::empty(home.horizon), is_behind: true, has_history: true }
     }
 }
 
@@ -70,54 +67,70 @@ struct FormerHome {
     location: Location,
     model: Model,
     harmed: Objects,
-    /// Whether the mirror had all its changes.
-    is_ancestor: bool,
+    /// The mirror at its promotion.
+    successor: Mirror,
+    /// What the successor has done since.
+    has_changed: bool,
+    has_new_objects: bool,
 }
 
 struct SavedDisk {
     side: Side,
     snapshot: Snapshot,
     harmed: Objects,
-    /// Since the snapshot, or since the last pass before it.
-    changed: Objects,
 }
 
 impl Run {
-    async fn start(tolerance: Tolerance) -> Self {
+    async fn start() -> Self {
         let model = Model::empty(0);
         Self {
             fleet: Fleet::start().await,
-            tolerance,
             mirror: Mirror::new(&model),
             model,
             risks: Risks::default(),
             former_home: None,
             saved_disk: None,
-            leeway: Leeway::default(),
+            is_before_upgrade: false,
+            left_open: Objects::NONE,
         }
     }
 
     async fn apply(&mut self, entry: &Entry) -> Verdict<u64> {
         self.fleet.begin_step(entry.moment).await;
-        let can_lose_records = matches!(entry.step, Step::Damage(_, _, Harm::Remove) | Step::RevertDisk)
-            || entry.fault.is_some_and(|fault| fault.effect == Effect::Error);
-        if can_lose_records && self.tolerance.accepts(KnownFailure::RecordsWaitForWriteback) {
+        self.is_before_upgrade |= matches!(entry.step, Step::BeforeUpgrade);
+        if !self.is_before_upgrade {
+            self.upgrade().await?;
+        }
+        // An inventory leaves some of its records to the writeback, which is over before a disk has been exchanged.
+        let has_error = entry.fault.is_some_and(|fault| fault.effect == Effect::Error);
+        if matches!(entry.step, Step::RevertDisk) || (has_error && !self.fleet.keeps_journals) {
             self.fleet.machines.iter().for_each(Machine::write_back_duplicates);
         }
         self.fleet.world.trap.set(entry.fault);
-        self.carry_out(entry.step).await?;
+        if entry.step.needs_journal() {
+            self.upgrade().await?;
+        }
+        self.carry_out(entry.step, entry.moment).await?;
         let operations = self.fleet.world.trap.clear();
         self.judge(entry).await?;
         Ok(operations)
     }
 
-    async fn carry_out(&mut self, step: Step) -> Verdict {
+    /// The mirror gets its journal with the next pass.
+    async fn upgrade(&mut self) -> Verdict {
+        if std::mem::replace(&mut self.fleet.keeps_journals, true) {
+            return Ok(());
+        }
+        self.deliver_terms(Side::Home).await
+    }
+
+    async fn carry_out(&mut self, step: Step, moment: Moment) -> Verdict {
         match step {
             Step::Put(object, client) => self.put(object, client).await,
             Step::PutWithClockAhead(object) => self.put_with_clock_ahead(object).await,
             Step::Delete(object, client) => self.delete(object, client).await,
-            Step::Restore => Ok(()),
-            Step::RollBack { to } => self.roll_back(to).await,
+            Step::Restore | Step::BeforeUpgrade | Step::Upgrade => Ok(()),
+            Step::RollBack { to } => self.roll_back(moment, to).await,
             Step::ExpireTrash { until } => self.expire_trash(until).await,
             Step::ReplaceCredential => {
                 self.fleet.replace_credential();
@@ -140,12 +153,11 @@ impl Run {
             }
             Step::StrayFile(object) => self.stray_file(object).await,
             Step::SaveDisk(side) => {
-                if self.tolerance.accepts(KnownFailure::RecordsWaitForWriteback) {
+                if !self.fleet.keeps_journals {
                     write_back(&*self.fleet.machine(side).folder(self.fleet.copy(side)));
                 }
                 let snapshot = self.fleet.machine(side).save_store_point();
-                let changed = if side == Side::Mirror { self.mirror.changed } else { Objects::NONE };
-                self.saved_disk = Some(SavedDisk { side, snapshot, harmed: self.risks.harmed(side), changed });
+                self.saved_disk = Some(SavedDisk { side, snapshot, harmed: self.risks.harmed(side) });
                 Ok(())
             }
             Step::RevertDisk => self.revert_disk().await,
@@ -215,12 +227,9 @@ impl Run {
         Ok(())
     }
 
-    fn note_change(&mut self, changed: Objects) {
-        self.mirror.changed |= changed;
-        self.mirror.leeway.widen_past(self.tolerance.of(KnownFailure::MirrorKeepsFirstDeletion, changed & self.mirror.revived));
-        if let Some(saved) = &mut self.saved_disk {
-            saved.changed |= changed;
-        }
+    fn note_change(&mut self) {
+        self.mirror.is_behind = true;
+        self.former_home.iter_mut().for_each(|former| former.has_changed = true);
     }
 
     async fn request(
@@ -239,35 +248,37 @@ impl Run {
     async fn put(&mut self, object: Object, client: Client) -> Verdict {
         let before = self.model.visible;
         let expected = self.model.put(object, client);
-        self.note_change(self.model.visible - before);
+        if self.model.visible != before {
+            self.note_change();
+            self.former_home.iter_mut().for_each(|former| former.has_new_objects = true);
+        }
         self.request(expected, async |fleet| fleet.device(Side::Home, client).put(object).await).await
     }
 
     async fn put_with_clock_ahead(&mut self, object: Object) -> Verdict {
-        // It spoils all that follows, so accepting it means leaving it out.
-        let ahead_ms = if self.tolerance.accepts(KnownFailure::WrongClockSpoilsTimes) { 0 } else { TWENTY_DAYS_MS };
-        self.fleet.machine(Side::Home).clock.set_ahead_ms(ahead_ms);
+        let clock = self.fleet.machine(Side::Home).clock.clone();
+        clock.set_ahead_ms(TWENTY_DAYS_MS);
+        let reported = clock.now();
         self.put(object, Client::Backup).await?;
-        self.fleet.machine(Side::Home).clock.set_ahead_ms(0);
-        Ok(())
+        clock.set_ahead_ms(0);
+        self.fleet.order_correction(reported);
+        self.deliver_terms(Side::Home).await
     }
 
     async fn delete(&mut self, object: Object, client: Client) -> Verdict {
         let before = self.model.visible;
         let expected = self.model.delete(object, client);
-        self.note_change(before - self.model.visible);
+        if self.model.visible != before {
+            self.note_change();
+        }
         self.request(expected, async |fleet| fleet.device(Side::Home, client).delete(object).await).await
     }
 
-    async fn roll_back(&mut self, to: Moment) -> Verdict {
+    async fn roll_back(&mut self, at: Moment, to: Moment) -> Verdict {
         let Some(to) = self.model.reachable(to) else { return Ok(()) };
-        let changed = self.model.ever_visible(to) - self.model.always_visible(to);
         self.model.visible = self.model.past[&to];
-        let revived = changed & self.model.visible;
-        self.note_change(changed);
-        self.mirror.revived |= revived;
-        self.leeway.past_extra |= self.tolerance.of(KnownFailure::RollbackErasesDeletion, revived);
-        self.mirror.leeway.past_extra |= self.tolerance.of(KnownFailure::RollbackErasesDeletion, revived);
+        self.model.rollbacks.insert(Rollback { at, to });
+        self.note_change();
         self.fleet.order_rollback(to);
         self.deliver_terms(Side::Home).await
     }
@@ -275,7 +286,6 @@ impl Run {
     async fn expire_trash(&mut self, until: Moment) -> Verdict {
         let Some(until) = self.model.reachable(until) else { return Ok(()) };
         self.model.horizon = until;
-        self.mirror.leeway.past_extra |= self.tolerance.of(KnownFailure::MirrorMissesTrash, self.mirror.changed);
         self.fleet.home.horizon = until;
         let before = self.fleet.intact_objects(Side::Home);
         self.deliver_terms(Side::Home).await?;
@@ -285,7 +295,6 @@ impl Run {
 
     async fn sync(&mut self) -> Verdict {
         self.risks.harm(Side::Mirror, self.risks.endangered, Objects::NONE);
-        self.mirror.leeway.widen_past(self.tolerance.of(KnownFailure::MirrorMissesTrash, self.risks.endangered));
         if !self.repeat(Fleet::sync).await? {
             // The deletions wait for an operator, because both copies lack an object.
             self.verify_home().await?;
@@ -293,13 +302,6 @@ impl Run {
                 return Err("the mirror defers deletions without a reason".into());
             }
         }
-        // The home takes back what an older disk of the mirror has.
-        let returned = std::mem::take(&mut self.mirror.leeway.extra);
-        if !returned.is_empty() {
-            self.leeway.allow_extra(returned | self.mirror.model.visible);
-        }
-        self.mirror.changed = Objects::NONE;
-        self.mirror.revived = Objects::NONE;
         self.fleet.mirror.horizon = self.model.horizon;
         self.deliver_terms(Side::Mirror).await
     }
@@ -307,29 +309,48 @@ impl Run {
     async fn promote(&mut self) -> Verdict {
         let location = self.fleet.promote();
         let promoted = self.mirror.model.clone().replacing(&self.model);
-        let mirror = std::mem::replace(&mut self.mirror, Mirror::new(&promoted));
+        let successor = std::mem::replace(&mut self.mirror, Mirror::new(&promoted));
         let model = std::mem::replace(&mut self.model, promoted);
+        // The mirror can have repaired an object from a later upload, before it learned that the home has given it up.
+        self.left_open = self.model.given_up;
         let harmed = self.risks.promote();
-        self.former_home = Some(FormerHome { location, model, harmed, is_ancestor: mirror.changed.is_empty() });
+        self.former_home = Some(FormerHome { location, model, harmed, successor, has_changed: false, has_new_objects: false });
         self.saved_disk = None;
-        self.leeway = mirror.leeway;
         self.repeat(Fleet::pair).await
     }
 
     async fn merge_former_home(&mut self) -> Verdict {
         let Some(former) = self.former_home.take() else { return Ok(()) };
-        if !former.is_ancestor {
-            self.model.visible |= former.model.visible;
+        if !former.successor.has_history {
+            self.left_open = Objects::ALL;
         }
-        let known = |objects| self.tolerance.of(KnownFailure::FormerHomeUndoesDeletions, objects);
-        self.leeway.extra |= known(former.model.visible);
-        self.leeway.past_extra |= known(former.model.needed());
-        self.mirror.leeway.widen_past(known(former.model.needed()));
-        self.note_change(former.model.needed());
-        self.risks.harm(Side::Home, former.harmed, Objects::NONE);
+        if former.successor.is_behind || !former.successor.has_history {
+            self.take_from(&former);
+        }
         self.deliver_terms(Side::Home).await?;
         self.repeat(async |fleet| fleet.merge(former.location).await).await?;
         self.repeat(async |fleet| fleet.clean_up(former.location).await).await
+    }
+
+    fn take_from(&mut self, former: &FormerHome) {
+        // The model knows keys, not uploads. So it cannot tell whether the one that was given up is the one that the other copy has.
+        self.left_open |= self.model.given_up | former.model.given_up;
+        self.risks.harm(Side::Home, former.harmed, Objects::NONE);
+        self.note_change();
+        if !former.has_changed {
+            return self.model.catch_up_with(&former.model);
+        }
+        let mut other = former.model.clone();
+        other.repeat_rollbacks_of(&self.model);
+        if !former.has_new_objects {
+            let mut missed = former.model.rollbacks.difference(&self.model.rollbacks);
+            if missed.any(|rollback| rollback.to < self.model.earliest()) {
+                // It depends on whether anything has expired yet.
+                self.left_open = Objects::ALL;
+            }
+            self.model.repeat_rollbacks_of(&former.model);
+        }
+        self.model.join(&other);
     }
 
     async fn move_home(&mut self) -> Verdict {
@@ -379,8 +400,6 @@ impl Run {
             self.accept_loss(Side::Home, damaged).await?;
         }
         self.model.lose(lost);
-        self.note_change(lost);
-        self.mirror.leeway.widen_past(self.tolerance.of(KnownFailure::MirrorMissesTrash, lost));
         self.risks.heal(Side::Home);
         Ok(())
     }
@@ -415,19 +434,12 @@ impl Run {
     }
 
     async fn revert_disk(&mut self) -> Verdict {
-        let Some(SavedDisk { side, snapshot, harmed, changed }) = self.saved_disk.take() else { return Ok(()) };
+        let Some(SavedDisk { side, snapshot, harmed }) = self.saved_disk.take() else { return Ok(()) };
         let before = self.fleet.intact_objects(side);
         self.fleet.machine(side).revert_store_point(snapshot);
         self.restart().await?;
         self.risks.has_older_disk = true;
-        self.risks.returned |= self.tolerance.of(KnownFailure::OlderDiskUndoesDeletions, self.fleet.intact_objects(side));
         self.risks.harm(side, harmed | (before - self.fleet.intact_objects(side)), self.fleet.intact_objects(side.other()));
-        let returned = self.tolerance.of(KnownFailure::OlderDiskUndoesDeletions, changed);
-        self.mirror.leeway.widen_past(returned);
-        match side {
-            Side::Home => self.leeway.allow_extra(returned),
-            Side::Mirror => self.mirror.leeway.allow_extra(returned),
-        }
         Ok(())
     }
 }

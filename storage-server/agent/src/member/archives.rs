@@ -13,6 +13,7 @@ mod accounting;
 mod cleanup;
 mod clients;
 mod jobs;
+mod journals;
 mod keyed_tasks;
 mod links;
 mod repair;
@@ -158,6 +159,7 @@ impl Archives {
                 never = survey::run(&self, id, epoch, &local.store) => return never,
                 never = write_obstacle::run(&self, id, &local.store) => return never,
                 never = accounting::run(&self, id, &local.store, &round_started, &damage_found), if has_archives => return never,
+                never = journals::run(&self, id, &local.store), if has_archives => return never,
                 never = usage::run(&self, &local.store), if has_archives => return never,
                 never = scrub::run(&self, id, &local.store, &round_started), if has_archives => return never,
                 never = repair::run(&self, &local.store, damage_found.subscribe()), if has_archives => return never,

@@ -388,6 +388,7 @@ async fn ticket_cannot_change_a_repository() {
         earlier_locks: Vec::new(),
         acceptance: None,
         loss: None,
+        correction: None,
         lost: Vec::new(),
     };
     server.publish(|tasks| tasks.terms = [(ArchiveId(1), terms)].into()).await;

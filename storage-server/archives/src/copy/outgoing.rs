@@ -55,11 +55,11 @@ struct Queue {
 
 impl Outgoing {
     pub(crate) fn new(store: ArchiveStore, route: &Route, wanted: Vec<(ObjectInfo, u64)>) -> Self {
-        Self { pacer: Pacer::new(route.rate_bytes_per_second), ..Self::unpaced(store, route.from.copy, wanted) }
+        Self::paced(store, route.from.copy, wanted, Pacer::new(route.rate_bytes_per_second))
     }
 
-    pub(crate) fn unpaced(store: ArchiveStore, copy: CopyId, wanted: Vec<(ObjectInfo, u64)>) -> Self {
-        Self { store, copy, pacer: Pacer::new(None), queue: Queue { wanted: wanted.into(), ..Queue::default() } }
+    pub(crate) fn paced(store: ArchiveStore, copy: CopyId, wanted: Vec<(ObjectInfo, u64)>, pacer: Pacer) -> Self {
+        Self { store, copy, pacer, queue: Queue { wanted: wanted.into(), ..Queue::default() } }
     }
 
     /// Sends one object of a leftover, at full speed.

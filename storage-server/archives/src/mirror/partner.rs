@@ -1,14 +1,14 @@
-//! The connection to the server that has the other copy.
+//! The connection to the server that has the other copy, for the released requests.
 
 use bursar_domain::archive::CopyId;
-use bursar_net::{Lane, Member};
 use bursar_protocol::{ArchiveResponse, Comparison, Listing, MirrorOperation, MirrorRequest};
 
 use super::Linked;
 use crate::{
     ClientError,
-    channel::{Channel, DIAL_TIMEOUT, Frame, Receiver, malformed},
+    channel::{Channel, Receiver},
     store::CopyListing,
+    sync::Connection,
 };
 
 pub(super) struct Partner {
@@ -19,15 +19,10 @@ pub(super) struct Partner {
 
 impl Partner {
     pub(super) async fn connect(own: &Linked) -> Result<Self, ClientError> {
-        let (other, (dialer, addresses)) = (own.pairing.partner, own.mirrors.0.host.transfer_ports(&own.pairing.addresses));
-        let mut first_error = None;
-        for address in &addresses {
-            match dialer.dial(address, Member::server(other.server.0), None, Lane::Mirror, DIAL_TIMEOUT).await {
-                Ok(link) => return Ok(Self { channel: link.into(), from: own.copy(), to: other.copy }),
-                Err(error) => first_error = first_error.or(Some(error)),
-            }
-        }
-        Err(first_error.map_or(ClientError::NoAddress, ClientError::from))
+        let Connection::Remote(channel) = own.peer().connect().await? else {
+            unreachable!("the partner is reached by its addresses")
+        };
+        Ok(Self { channel: *channel, from: own.copy(), to: own.pairing.partner.copy })
     }
 
     pub(super) async fn request(&mut self, operation: MirrorOperation) -> Result<&mut Receiver, ClientError> {
@@ -40,11 +35,7 @@ impl Partner {
     }
 
     pub(super) async fn compare(&mut self, operation: MirrorOperation) -> Result<Comparison, ClientError> {
-        let receiver = self.request(operation).await?;
-        let Frame::Message(ArchiveResponse::Compared(comparison)) = receiver.response().await? else {
-            return Err(malformed("expected a comparison").into());
-        };
-        receiver.expect(ArchiveResponse::Done).await.map(|()| comparison)
+        self.request(operation).await?.comparison().await
     }
 
     pub(super) async fn list(&mut self) -> Result<CopyListing, ClientError> {

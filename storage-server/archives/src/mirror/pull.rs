@@ -1,8 +1,7 @@
-//! Carries out a plan on the own copy.
+//! Carries out a plan on the own copy, if the other one has no journal.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bursar_domain::archive::ObjectSummary;
 use bursar_protocol::{
     ArchiveRefusal, ArchiveRefusalCode as Code, Comparison, MirrorOperation, OBJECTS_MAX, ObjectKey, ObjectKind, ObjectName,
 };
@@ -20,12 +19,11 @@ use crate::{
     merge::check_same_repository,
     object::Checksum,
     replacement::{Fetch, repairs, replacements},
+    repository::STALE_AFTER_MS,
     state::Stored,
-    store::{CopyListing, LockedCopy, StoreError},
+    store::{CopyListing, LockedCopy},
+    sync::Merging,
 };
-
-/// restic takes an older lock for stale.
-const LOCK_MS: u64 = 30 * 60 * 1_000;
 
 /// One listing of the other copy, and the transfers that follow from it.
 pub(super) struct Pull {
@@ -38,15 +36,6 @@ pub(super) struct Pull {
     _exclusive: OwnedMutexGuard<()>,
 }
 
-/// Keeps prunes from deleting while it exists.
-struct Merging(Linked);
-
-impl Drop for Merging {
-    fn drop(&mut self) {
-        self.0.store().set_merging(self.0.copy(), false);
-    }
-}
-
 fn key_of(name: &ObjectName) -> Option<ObjectKey> {
     Stored::parse(name).map(|stored| stored.key)
 }
@@ -54,7 +43,7 @@ fn key_of(name: &ObjectName) -> Option<ObjectKey> {
 impl Pull {
     pub(super) async fn begin(own: Linked) -> Result<Self, ClientError> {
         let (store, copy) = (own.store(), own.copy());
-        let exclusive = own.mirrors.0.pulls.of(copy).lock_owned().await;
+        let exclusive = store.begin_transfer(copy).await;
         let mut parts = BTreeMap::new();
         for name in store.in_copy(copy, |copy| Ok(object_names(&*copy.folder, PART)?)).await? {
             let part = name.clone();
@@ -97,9 +86,7 @@ impl Pull {
     /// The source takes back what only the mirror has.
     pub(super) async fn merge(mut self) -> Result<(), ClientError> {
         check_same_repository(&self.listing.intact, &self.other.intact)?;
-        self.own.store().set_merging(self.own.copy(), true);
-        let _merging = Merging(self.own.clone());
-        self.own.store().note_merge(self.own.copy(), self.own.link.fence).await?;
+        let _merging = Merging::begin(self.own.store(), self.own.copy(), self.own.link.fence).await?;
         // A prune can have deleted objects until now.
         self.listing = self.own.listing().await?;
         let plan = self.plan(Direction::TakeBack);
@@ -109,15 +96,13 @@ impl Pull {
     }
 
     pub(super) async fn repair(mut self) -> Result<Repaired, ClientError> {
-        self.own.remove_stale_damaged_locks().await?;
         let (fetches, is_stuck) = repairs(&self.listing, &self.other, self.own.pairing.is_repository);
         // The other parts belong to a pass that will continue.
         let wanted: BTreeSet<_> = fetches.iter().map(|(index, _)| &self.other.intact[*index].name).collect();
         self.parts.retain(|name, _| wanted.contains(name));
         self.remove_useless_parts(fetches.iter()).await?;
         let repaired = self.fetch(&fetches).await?;
-        let objects = repaired.first().map(|first| ObjectSummary { count: repaired.len() as u64, first: first.to_string() });
-        Ok(Repaired { is_stuck: is_stuck || (objects.is_none() && !fetches.is_empty()), objects })
+        Ok(Repaired::of(&repaired, is_stuck || (repaired.is_empty() && !fetches.is_empty())))
     }
 
     /// The damaged objects for which the other copy has no replacement.
@@ -214,7 +199,7 @@ impl Pull {
             || own_damage.filter(|name| Stored::is_lasting(name)).any(is_damaged_at_source);
         let now = self.own.mirrors.now();
         let is_locked = self.own.change(move |copy| {
-            Ok(copy.catalogue().of_kind(ObjectKind::Locks).any(|(lock, _)| now.since_ms(lock.arrived) < LOCK_MS))
+            Ok(copy.catalogue().of_kind(ObjectKind::Locks).any(|lock| now.since_ms(lock.arrived()) < STALE_AFTER_MS))
         });
         Ok(self.own.pairing.defers_deletions || lacks_objects || is_locked.await?)
     }
@@ -234,6 +219,7 @@ impl Pull {
             let (now, terms) = (self.own.mirrors.now(), self.own.mirrors.0.terms.of_copy(copy));
             let last_deletion = terms.map(|terms| terms.last_deletion).unwrap_or_default();
             let delete = move |copy: &mut LockedCopy<'_>| {
+                copy.check_has_no_journal()?;
                 for name in forgotten {
                     if copy.stored_bytes(&name)?.is_none() {
                         removed.push(name);
@@ -255,41 +241,5 @@ impl Pull {
             self.own.change(delete).await?;
         }
         Ok(())
-    }
-}
-
-impl Linked {
-    /// Locks are not mirrored, so nothing can repair one. A newer one can still protect a prune, whose client then deletes it.
-    async fn remove_stale_damaged_locks(&self) -> Result<(), ArchiveRefusal> {
-        let (copy, now) = (self.copy(), self.mirrors.now());
-        let is_stale_lock = |stored: Stored| stored.kind() == ObjectKind::Locks && now.since_ms(stored.arrived) >= LOCK_MS;
-        let mut locks = Vec::from_iter(self.store().damaged_names(copy));
-        locks.retain(|name| self.pairing.is_repository && Stored::parse(name).is_some_and(is_stale_lock));
-        if locks.is_empty() {
-            return Ok(());
-        }
-        let (fence, marker) = (self.link.fence, Stored::MERGE_MARKER.name());
-        self.change(move |copy| {
-            if locks.contains(&marker) && copy.catalogue().has_locks() {
-                copy.put_merge_marker(fence)?;
-                locks.retain(|name| *name != marker);
-            }
-            Ok(copy.remove(locks)?)
-        })
-        .await
-    }
-
-    /// Runs a job with the lock of the copy, if its link still allows changes.
-    async fn change<T: Send + 'static>(
-        &self,
-        work: impl FnOnce(&mut LockedCopy<'_>) -> Result<T, StoreError> + Send + 'static,
-    ) -> Result<T, ArchiveRefusal> {
-        let own = self.clone();
-        self.store()
-            .in_copy(self.copy(), move |copy| {
-                own.check_may_write()?;
-                work(copy)
-            })
-            .await
     }
 }

@@ -6,15 +6,17 @@ use bursar_domain::{Hash, ServerId, archive::CopyId, mirror::Role};
 use bursar_protocol::{
     ArchiveRefusal, ArchiveRefusalCode as Code, ArchiveResponse, Comparison, Listing, MirrorOperation, MirrorRequest, ObjectInfo,
 };
-use tokio::time::{sleep_until, timeout};
+use tokio::time::sleep_until;
 
 use super::{Linked, Mirrors, Pull, plan};
 use crate::{
     ClientError,
-    channel::{Channel, Frame, Sender, malformed},
+    channel::{Channel, Request, Sender, malformed},
     copy::{Outgoing, Piece},
+    pacer::Pacer,
     service::End,
     store::{CopyListing, lock},
+    sync::{self, Operation, Served, Subject},
 };
 
 /// Between two requests of a pull, its server can sync a gigabyte or rename all objects.
@@ -25,12 +27,20 @@ impl Mirrors {
     pub(crate) async fn serve(&self, peer: ServerId, channel: &mut Channel) -> Result<Infallible, End> {
         let mut listed: Option<(CopyId, Vec<ObjectInfo>)> = None;
         loop {
-            let frame = timeout(REQUEST_TIMEOUT, channel.receiver.frame_without_timeout()).await;
-            let Frame::Message(MirrorRequest { from, to, operation }) = frame.map_err(|_| malformed("no request"))?? else {
-                return Err(malformed("expected a request").into());
-            };
+            let request = channel.receiver.any_request(REQUEST_TIMEOUT).await?;
             let sender = &mut channel.sender;
-            let own = sender.during(self.authorize(peer, from, to, &operation)).await??;
+            let MirrorRequest { from, to, operation } = match request {
+                Request::Released(request) => request,
+                Request::Extension(request) => {
+                    self.answer_sync(peer, request, sender).await?;
+                    continue;
+                }
+            };
+            let needs_mirror = matches!(operation, MirrorOperation::Compare(_) | MirrorOperation::Pull);
+            let own = sender.during(self.authorize(peer, from, to, needs_mirror)).await??;
+            if needs_mirror || operation == MirrorOperation::List {
+                sender.during(own.store().in_copy(to, |copy| Ok(copy.check_has_no_journal()?))).await??;
+            }
             match operation {
                 MirrorOperation::List => {
                     let CopyListing { intact, damaged, unreadable, removals } = sender.during(own.listing()).await??;
@@ -56,7 +66,8 @@ impl Mirrors {
                     sender.feed(&ArchiveResponse::Compared(comparison))?;
                 }
                 MirrorOperation::Pull => {
-                    let comparison = sender.during(self.pass(own)).await??;
+                    let comparison =
+                        sender.during(self.pass(&own, async { Pull::begin(own.clone()).await?.follow().await })).await??;
                     sender.feed(&ArchiveResponse::Compared(comparison))?;
                 }
                 MirrorOperation::Announce => own.store().note_unchecked(to),
@@ -65,15 +76,29 @@ impl Mirrors {
         }
     }
 
-    async fn authorize(
-        &self,
-        peer: ServerId,
-        from: CopyId,
-        to: CopyId,
-        operation: &MirrorOperation,
-    ) -> Result<Linked, ArchiveRefusal> {
+    async fn answer_sync(&self, peer: ServerId, request: sync::Request, sender: &mut Sender) -> Result<(), End> {
+        let sync::Request { subject, operation } = request;
+        let Subject::Partner { from, to } = subject else {
+            return Err(malformed("the request of a move on the lane of mirrors").into());
+        };
+        let own = sender.during(self.authorize(peer, from, to, operation == Operation::Follow)).await??;
+        match operation {
+            Operation::Read(wanted) => own.send_objects(wanted, sender).await?,
+            Operation::Follow => {
+                let comparison = sender.during(self.pass(&own, own.follow())).await??;
+                sender.feed(&ArchiveResponse::Compared(comparison))?;
+            }
+            operation => {
+                let served = Served { store: own.store().clone(), copy: to, subject };
+                let data = sender.during(served.respond(operation)).await??;
+                sender.send_data(data.into()).await?;
+            }
+        }
+        Ok(sender.send(&ArchiveResponse::Done).await?)
+    }
+
+    async fn authorize(&self, peer: ServerId, from: CopyId, to: CopyId, needs_mirror: bool) -> Result<Linked, ArchiveRefusal> {
         let own = self.linked(to).await?;
-        let needs_mirror = matches!(operation, MirrorOperation::Compare(_) | MirrorOperation::Pull);
         let partner = own.pairing.partner;
         if (partner.server, partner.copy) != (peer, from) || (needs_mirror && own.pairing.role != Role::Mirror) {
             // The peer retries, because its link can be ahead of this server's.
@@ -82,12 +107,15 @@ impl Mirrors {
         Ok(own)
     }
 
-    async fn pass(&self, own: Linked) -> Result<Comparison, ArchiveRefusal> {
+    async fn pass(
+        &self,
+        own: &Linked,
+        pass: impl Future<Output = Result<Comparison, ClientError>>,
+    ) -> Result<Comparison, ArchiveRefusal> {
         if !own.hosted.accepts_backups {
             return Err(Code::InboundBackupOff.because(format!("inbound backup is off on {}", own.link.own.store_point)));
         }
         let _permit = self.0.passes.acquire().await;
-        let pass = async { Pull::begin(own).await?.follow().await };
         pass.await.map_err(|error| self.unreadable_source(error))
     }
 
@@ -113,7 +141,7 @@ impl Mirrors {
 
 impl Linked {
     async fn send_objects(&self, wanted: Vec<(ObjectInfo, u64)>, sender: &mut Sender) -> Result<(), End> {
-        let mut outgoing = Outgoing::unpaced(self.store().clone(), self.copy(), wanted);
+        let mut outgoing = Outgoing::paced(self.store().clone(), self.copy(), wanted, Pacer::new(None));
         while let Some(pieces) = sender.during(self.next_chunk(&mut outgoing)).await?? {
             sender.feed_pieces(pieces)?;
         }

@@ -17,7 +17,7 @@ pub struct DamagedFile {
 impl DamagedFile {
     /// The key of any object that restic can see.
     pub fn key_of_visible(name: &ObjectName) -> Option<ObjectKey> {
-        Stored::parse(name).filter(|stored| stored.is_visible(None)).map(|stored| stored.key)
+        Stored::parse(name).filter(|stored| stored.deleted.is_none()).map(|stored| stored.key)
     }
 
     /// `None` if the name is not that of a file of restic. `detail` is that of the server's refusal.

@@ -8,10 +8,10 @@ use bursar_protocol::{ObjectInfo, ObjectKey, ObjectKind, ObjectName};
 
 use crate::{
     CHUNK_BYTES,
-    inventory::InventoryFile,
-    layout::{INVENTORY, OBJECT, object_names},
+    inventory::{Contents, InventoryFile},
+    layout::{OBJECT, object_names},
     object::{ObjectReader, is_damage},
-    state::{Entry, Stored},
+    state::{Entry, State, Stored},
 };
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -36,30 +36,23 @@ pub enum ExportError {
 
 /// Writes the repository as it was `at` a time, or else as it is, into the empty directory `out`. Every object is verified.
 pub fn export(copy: &dyn Folder, at: Option<Timestamp>, out: &dyn Folder) -> Result<Exported, ExportError> {
-    let mut names = object_names(copy, OBJECT).map_err(ExportError::Read)?;
-    // It names the objects whose files have vanished.
-    let state = InventoryFile { folder: copy, name: INVENTORY }.read().ok().flatten().unwrap_or_default().state;
-    names.extend(state.objects().map(|(name, _)| name));
+    let state = read_state(copy).map_err(ExportError::Read)?;
     let mut objects = BTreeMap::new();
-    for stored in
-        names.iter().filter_map(Stored::parse).filter(|stored| stored.is_visible(at) && stored.kind() != ObjectKind::Locks)
-    {
-        objects.entry(stored.key).or_insert(stored);
+    for object in state.catalogue().all().filter(|object| object.is_shared() && object.is_visible(at)) {
+        objects.entry(object.key()).or_insert(object);
     }
     if !objects.contains_key(&ObjectKey::CONFIG) {
-        let has_objects = names.iter().any(|name| Stored::parse(name).is_some());
-        return Err(if has_objects { ExportError::NoConfiguration } else { ExportError::NoRepository });
+        return Err(if state.catalogue().len() > 0 { ExportError::NoConfiguration } else { ExportError::NoRepository });
     }
     for kind in ObjectKind::ALL.into_iter().filter(|kind| *kind != ObjectKind::Config) {
         out.create(kind.name()).map_err(ExportError::Write)?;
     }
     let mut exported = Exported::default();
     // The configuration comes last, so that restic does not open an incomplete export.
-    for (key, stored) in objects.into_iter().rev() {
+    for (key, object) in objects.into_iter().rev() {
         let (folder, file) = place_of(key, out).map_err(ExportError::Write)?;
         let folder = folder.as_deref().unwrap_or(out);
-        let name = stored.name();
-        match copy_object(copy, &name, state.get(&name), folder, &file) {
+        match copy_object(copy, &object.name(), object.entry, folder, &file) {
             Ok(bytes) => (exported.objects, exported.bytes) = (exported.objects + 1, exported.bytes + bytes),
             Err(ExportError::Read(error)) if is_damage(&error) || error.kind() == io::ErrorKind::NotFound => {
                 let _absent_if_it_fails = folder.remove(&file);
@@ -69,6 +62,24 @@ pub fn export(copy: &dyn Folder, at: Option<Timestamp>, out: &dyn Folder) -> Res
         }
     }
     Ok(exported)
+}
+
+/// The records also name the objects whose files have vanished. The files that they lack are added, as a server would do.
+fn read_state(copy: &dyn Folder) -> io::Result<State> {
+    let names = object_names(copy, OBJECT)?;
+    let is_journal = InventoryFile::has_journal(copy)?;
+    let contents = match InventoryFile::own(copy, is_journal).read() {
+        // Without it, the trash would be exported too.
+        Err(error) if is_journal && !is_damage(&error) => return Err(error),
+        read => read.ok().flatten().unwrap_or_default(),
+    };
+    let Contents { mut state, has_gaps, .. } = contents;
+    let is_unrecorded = |file: &Stored| state.catalogue().get(*file).is_none();
+    let change =
+        |file: Stored| state.change_of(file.name(), Entry::without_hash(0), Some(state.periods_of_unrecorded(file, has_gaps)));
+    let changes: Vec<_> = names.iter().filter_map(Stored::parse).filter(is_unrecorded).map(change).collect();
+    changes.iter().for_each(|change| state.apply(change));
+    Ok(state)
 }
 
 /// The directory of an object in restic's layout, unless that is `out`, and the name of its file.
@@ -87,15 +98,9 @@ fn place_of(key: ObjectKey, out: &dyn Folder) -> io::Result<(Option<Box<dyn Fold
 }
 
 /// With the hash in its `entry`, the file needs no valid header.
-fn copy_object(
-    copy: &dyn Folder,
-    name: &ObjectName,
-    entry: Option<Entry>,
-    folder: &dyn Folder,
-    file: &str,
-) -> Result<u64, ExportError> {
+fn copy_object(copy: &dyn Folder, name: &ObjectName, entry: Entry, folder: &dyn Folder, file: &str) -> Result<u64, ExportError> {
     let opened = match (ObjectReader::open(copy, name), entry) {
-        (Err(error), Some(Entry { size, hash: Some(hash) })) if is_damage(&error) => {
+        (Err(error), Entry { size, hash: Some(hash) }) if is_damage(&error) => {
             ObjectReader::open_as(copy, ObjectInfo { name: name.clone(), size, hash })
         }
         (opened, _) => opened,

@@ -16,7 +16,7 @@
 use bursar_domain::{Timestamp, repository::Loss};
 use bursar_protocol::ObjectKind;
 
-use crate::state::{Catalogue, Stored};
+use crate::state::{Catalogue, Object, Stored};
 
 #[derive(Clone, Default)]
 pub(crate) struct RepairTracker {
@@ -37,7 +37,7 @@ struct Run {
 
 impl Run {
     fn has_repaired_index(&self, catalogue: &Catalogue) -> bool {
-        let is_new = |index: Stored| self.first_index.is_some_and(|first| index.arrived >= first);
+        let is_new = |index: Object<'_>| self.first_index.is_some_and(|first| index.arrived() >= first);
         // Without packs, restic stores no index.
         let needs_no_index = self.has_listed_packs && catalogue.visible(ObjectKind::Data).next().is_none();
         (self.has_changed_index || needs_no_index) && !self.has_deleted_pack && catalogue.visible(ObjectKind::Index).all(is_new)
@@ -87,7 +87,7 @@ impl RepairTracker {
     fn has_only_rewritten_snapshots(&self, catalogue: &Catalogue, loss: Loss) -> bool {
         let repaired_at = if loss.needs_index_repair { self.repaired_at.filter(|at| *at > loss.until) } else { Some(loss.until) };
         let Some((repaired_at, first)) = repaired_at.zip(self.run.first_snapshot) else { return false };
-        !catalogue.of_kind(ObjectKind::Snapshots).any(|(snapshot, _)| repaired_at < snapshot.arrived && snapshot.arrived < first)
+        !catalogue.of_kind(ObjectKind::Snapshots).any(|snapshot| repaired_at < snapshot.arrived() && snapshot.arrived() < first)
     }
 }
 
@@ -97,7 +97,6 @@ mod tests {
     use bursar_protocol::ObjectKey;
 
     use super::*;
-    use crate::state::Entry;
     use ObjectKind::{Data, Index, Locks, Snapshots};
 
     const LOST_PACK: Loss = Loss { until: Timestamp(1), needs_index_repair: true };
@@ -113,7 +112,7 @@ mod tests {
             self.catalogue.latest = self.catalogue.latest.plus_ms(10);
             let arrived = self.catalogue.latest;
             let stored = Stored { key: ObjectKey { kind, id: Hash::of(&arrived.0.to_be_bytes()) }, arrived, deleted: None };
-            self.catalogue.set(stored, Some(Entry::without_hash(1)));
+            self.catalogue.add(stored, 1);
             self.tracker.stored(&self.catalogue, stored);
             stored
         }
@@ -124,7 +123,7 @@ mod tests {
 
         /// Returns whether the home reports a repair, which no backup has followed.
         fn delete(&mut self, stored: Stored) -> bool {
-            self.catalogue.set(stored, None);
+            self.catalogue.remove(stored);
             self.tracker.deleted(&self.catalogue, LOST_PACK, stored.kind()).is_some()
         }
 

@@ -8,7 +8,7 @@ use bursar_domain::{repository::LOCKS_MAX, store_point::Quota, wording};
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, OBJECT_BYTES_MAX, OBJECTS_MAX, ObjectKind};
 
 use super::{recent_puts::RecentPuts, runs::Runs};
-use crate::state::Catalogue;
+use crate::state::{Catalogue, Object};
 
 const LOCK_BYTES_MAX: u64 = 64 << 10;
 /// The room for an index, and for the packs that a prune reads from its cache, as a fraction of the quota.
@@ -129,9 +129,9 @@ impl Room {
 
 /// The bytes that were there when the last snapshot was accepted.
 fn backed_up_bytes(catalogue: &Catalogue) -> u64 {
-    let last_snapshot = catalogue.of_kind(ObjectKind::Snapshots).map(|(stored, _)| stored.arrived).max();
-    let objects = catalogue.entries().filter(|(stored, _)| stored.deleted.is_none() && Some(stored.arrived) <= last_snapshot);
-    objects.map(|(_, entry)| entry.size).sum()
+    let last_snapshot = catalogue.of_kind(ObjectKind::Snapshots).map(Object::arrived).max();
+    let objects = catalogue.all().filter(|object| object.is_visible(None) && Some(object.arrived()) <= last_snapshot);
+    objects.map(|object| object.entry.size).sum()
 }
 
 #[cfg(test)]
@@ -140,7 +140,7 @@ mod tests {
     use bursar_protocol::ObjectKey;
 
     use super::*;
-    use crate::state::{Entry, Stored};
+    use crate::state::Stored;
 
     const QUOTA: u64 = 10 << 20;
 
@@ -162,7 +162,7 @@ mod tests {
         let mut catalogue = Catalogue::default();
         let key = ObjectKey { kind: ObjectKind::Data, id: Hash::ZERO };
         for time in 0..OBJECTS_MAX - LOCKS_MAX {
-            catalogue.set(Stored { key, arrived: Timestamp(time), deleted: None }, Some(Entry::without_hash(0)));
+            catalogue.add(Stored { key, arrived: Timestamp(time), deleted: None }, 0);
         }
         assert!(!fits(&catalogue, ObjectKind::Data, 1));
         assert!(fits(&catalogue, ObjectKind::Index, 1) && fits(&catalogue, ObjectKind::Locks, 1));

@@ -13,7 +13,7 @@ use bursar_domain::{
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectKey, ObjectKind};
 use tokio::time::Instant;
 
-use crate::state::Catalogue;
+use crate::state::{Catalogue, Object};
 
 /// How long a client may take from its look at the locks to its own lock.
 const OPENING_TIMEOUT: Duration = Duration::from_secs(120);
@@ -22,7 +22,7 @@ const FIRST_WRITE_TIMEOUT: Duration = Duration::from_secs(3_600);
 /// restic 0.14 repeats a refused request with shorter pauses, and then gives up.
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(60);
 /// restic takes a lock for stale after this time.
-const STALE_AFTER_MS: u64 = 30 * 60_000;
+pub(crate) const STALE_AFTER_MS: u64 = 30 * 60_000;
 const REMEMBERED_LOCKS_MAX: usize = 1_000;
 
 /// What the home has seen of the runs in one repository. It is not stored.
@@ -84,13 +84,13 @@ impl Runs {
 
     /// The locks of the runs that may continue. One that was stale when a later backup ended belongs to a run that was killed.
     pub(super) fn locks(&self, catalogue: &Catalogue) -> Vec<Hash> {
-        let last_snapshot = catalogue.of_kind(ObjectKind::Snapshots).map(|(stored, _)| stored.arrived).max();
+        let last_snapshot = catalogue.of_kind(ObjectKind::Snapshots).map(Object::arrived).max();
         self.locks_since(catalogue, last_snapshot).take(REPORTED_LOCKS_MAX).collect()
     }
 
     /// The locks of writers that were not stale yet at a time.
     fn locks_since(&self, catalogue: &Catalogue, time: Option<Timestamp>) -> impl Iterator<Item = Hash> {
-        let locks = catalogue.of_kind(ObjectKind::Locks).map(|(lock, _)| lock);
+        let locks = catalogue.of_kind(ObjectKind::Locks).map(|lock| lock.file);
         let fresh = locks.filter(move |lock| Some(lock.arrived.plus_ms(STALE_AFTER_MS)) > time);
         fresh.map(|lock| lock.key.id).filter(|lock| !self.locks_of_readers.contains(lock))
     }
@@ -187,7 +187,7 @@ mod tests {
     use tokio::time::advance;
 
     use super::*;
-    use crate::state::{Entry, Stored};
+    use crate::state::Stored;
 
     const UNLOCKED: Fence<'_> = Fence { restriction: Restriction::NeedsLock, earlier_locks: &[], is_locked: false };
     const LOCKED: Fence<'_> = Fence { is_locked: true, ..UNLOCKED };
@@ -222,7 +222,7 @@ mod tests {
     fn stale_locks_and_those_of_readers_do_not_count() {
         let mut runs = Runs::default();
         let mut catalogue = Catalogue::default();
-        catalogue.set(Stored { key: lock(1), arrived: Timestamp(0), deleted: None }, Some(Entry::without_hash(0)));
+        catalogue.add(Stored { key: lock(1), arrived: Timestamp(0), deleted: None }, 0);
         assert!(runs.is_locked(&catalogue, Timestamp(STALE_AFTER_MS - 1)));
         assert!(!runs.is_locked(&catalogue, Timestamp(STALE_AFTER_MS)));
         runs.lock_stored(lock(1).id, false);

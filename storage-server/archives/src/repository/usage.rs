@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bursar_domain::{Timestamp, archive::DAY_MS, repository::Usage};
 use bursar_protocol::ObjectKind;
 
-use crate::state::{Catalogue, MassDeletions, Stored};
+use crate::state::{Catalogue, MassDeletions, Object};
 
 /// The bytes of packs that the deletions of a period have taken, and those that they have left.
 #[derive(Default)]
@@ -24,27 +24,27 @@ impl Balance {
 impl Catalogue {
     /// Deletions up to `accepted_until` do not count as mass deletions.
     pub(crate) fn usage(&self, accepted_until: Timestamp, needed_quota: Option<u64>) -> Usage {
-        let snapshots = || self.of_kind(ObjectKind::Snapshots).map(|(stored, _)| stored);
-        let last_snapshot = snapshots().filter(|stored| stored.deleted.is_none()).map(|stored| stored.arrived).max();
-        let previous = snapshots().map(|stored| Some(stored.arrived)).filter(|arrived| *arrived < last_snapshot).max().flatten();
-        let is_received = |stored: &Stored| {
-            stored.kind() != ObjectKind::Locks && Some(stored.arrived) > previous && Some(stored.arrived) <= last_snapshot
+        let snapshots = || self.of_kind(ObjectKind::Snapshots);
+        let last_snapshot = self.visible(ObjectKind::Snapshots).map(Object::arrived).max();
+        let previous = snapshots().map(Object::arrived).filter(|arrived| Some(*arrived) < last_snapshot).max();
+        let is_received = |object: &Object<'_>| {
+            object.is_shared() && Some(object.arrived()) > previous && Some(object.arrived()) <= last_snapshot
         };
         Usage {
             bytes: self.bytes,
             trash_bytes: self.trash_bytes,
-            snapshots: snapshots().filter(|stored| stored.deleted.is_none()).count() as u64,
+            snapshots: self.visible(ObjectKind::Snapshots).count() as u64,
             last_snapshot,
-            received_bytes: self.entries().filter(|(stored, _)| is_received(stored)).map(|(_, entry)| entry.size).sum(),
+            received_bytes: self.all().filter(is_received).map(|object| object.entry.size).sum(),
             last_deletion: self.last_deletion(),
             mass_deletion: self.last_mass_deletion(accepted_until),
             needed_quota,
-            initialized: self.of_kind(ObjectKind::Config).map(|(stored, _)| stored.arrived).min(),
+            initialized: self.of_kind(ObjectKind::Config).map(Object::arrived).min(),
         }
     }
 
     pub(crate) fn last_deletion(&self) -> Option<Timestamp> {
-        self.all().filter_map(|stored| stored.deleted).max()
+        self.all().filter_map(Object::deleted).max()
     }
 
     /// Checks the end of each day's deletions. The times are on the disk, so a restart or a move hides nothing.
@@ -52,7 +52,7 @@ impl Catalogue {
         let MassDeletions { mut searched_until, mut latest } = self.mass_deletions.get();
         let mut ends: BTreeMap<u64, Timestamp> = BTreeMap::new();
         let is_new = |deleted: &Timestamp| *deleted > accepted_until && *deleted >= searched_until;
-        for deleted in self.all().filter_map(|stored| stored.deleted).filter(is_new) {
+        for deleted in self.all().filter_map(Object::deleted).filter(is_new) {
             ends.entry(deleted.0 / DAY_MS).and_modify(|end| *end = deleted.max(*end)).or_insert(deleted);
         }
         for end in ends.into_values() {
@@ -69,25 +69,26 @@ impl Catalogue {
     ///
     /// The number of snapshots says little: a policy that keeps one of each day deletes most of them.
     fn is_mass_deletion(&self, after: Timestamp, end: Timestamp) -> bool {
-        let is_deleted = |stored: &Stored| stored.deleted.is_some_and(|deleted| after < deleted && deleted <= end);
-        let is_left = |stored: &Stored| stored.is_visible(Some(end));
-        let snapshots = || self.of_kind(ObjectKind::Snapshots).map(|(stored, _)| stored);
-        let day = |stored: Stored| stored.arrived.0 / DAY_MS;
+        let is_deleted = |object: &Object<'_>| object.deleted().is_some_and(|deleted| after < deleted && deleted <= end);
+        let is_left = |object: &Object<'_>| object.arrived() <= end && !object.is_expired(end);
+        let snapshots = || self.of_kind(ObjectKind::Snapshots);
+        let day = |snapshot: Object<'_>| snapshot.arrived().0 / DAY_MS;
         let days_left: BTreeSet<_> = snapshots().filter(is_left).map(day).collect();
         let days_lost = &snapshots().filter(is_deleted).map(day).collect::<BTreeSet<_>>() - &days_left;
-        let Some(last_snapshot) = snapshots().map(|stored| stored.arrived).filter(|arrived| *arrived <= end).max() else {
+        let Some(last_snapshot) = snapshots().map(Object::arrived).filter(|arrived| *arrived <= end).max() else {
             return false;
         };
         // restic deletes an object after a failed upload. Such an object is new, and belongs to no backup yet.
-        let is_lost = |stored: &Stored| is_deleted(stored) && stored.arrived <= last_snapshot.max(after);
+        let is_lost = |object: &Object<'_>| is_deleted(object) && object.arrived() <= last_snapshot.max(after);
         let (mut old, mut all, mut repacked) = (Balance::default(), Balance::default(), 0);
-        for (pack, size) in self.of_kind(ObjectKind::Data) {
+        for pack in self.of_kind(ObjectKind::Data) {
+            let size = pack.entry.size;
             let (lost, left) = (if is_lost(&pack) { size } else { 0 }, if is_left(&pack) { size } else { 0 });
             all.add(lost, left);
-            if pack.arrived <= after {
+            if pack.arrived() <= after {
                 old.add(lost, left);
             }
-            if pack.arrived > last_snapshot {
+            if pack.arrived() > last_snapshot {
                 repacked += left;
             }
         }
@@ -95,7 +96,7 @@ impl Catalogue {
         let has_lost_most = old.lost > old.left || all.lost.saturating_sub(repacked) > all.left;
         // restic needs the configuration and a key to decrypt the repository. The server cannot verify a new key.
         let mut keys = self.of_kind(ObjectKind::Config).chain(self.of_kind(ObjectKind::Keys));
-        days_lost.len() > days_left.len() || has_lost_most || keys.any(|(key, _)| is_lost(&key))
+        days_lost.len() > days_left.len() || has_lost_most || keys.any(|key| is_lost(&key))
     }
 }
 
@@ -105,14 +106,14 @@ mod tests {
     use bursar_protocol::{ObjectKey, ObjectKind::*};
 
     use super::*;
-    use crate::state::Entry;
+    use crate::state::Stored;
 
     /// Each object has a kind, a size, the day of its arrival and that of its deletion.
     fn has_mass_deletion(objects: &[(ObjectKind, u64, u64, Option<u64>)]) -> bool {
         let (mut catalogue, time) = (Catalogue::default(), |day| Timestamp(day * DAY_MS));
         for (number, &(kind, size, arrived, deleted)) in (0..).zip(objects) {
             let key = ObjectKey { kind, id: Hash([number; 32]) };
-            catalogue.set(Stored { key, arrived: time(arrived), deleted: deleted.map(time) }, Some(Entry::without_hash(size)));
+            catalogue.add(Stored { key, arrived: time(arrived), deleted: deleted.map(time) }, size);
         }
         catalogue.usage(Timestamp(0), None).mass_deletion.is_some()
     }
@@ -135,7 +136,7 @@ mod tests {
         let mut catalogue = Catalogue::default();
         for (number, kind, size, deleted) in [(1, Data, 100, Some(Timestamp(4))), (2, Snapshots, 1, None), (3, Data, 90, None)] {
             let key = ObjectKey { kind, id: Hash([number; 32]) };
-            catalogue.set(Stored { key, arrived: Timestamp(number.into()), deleted }, Some(Entry::without_hash(size)));
+            catalogue.add(Stored { key, arrived: Timestamp(number.into()), deleted }, size);
         }
         assert_eq!(catalogue.usage(Timestamp(0), None).mass_deletion, None);
     }

@@ -17,8 +17,9 @@ use tokio::time::timeout;
 use super::{ArchiveService, End, HostedStorePoint};
 use crate::{
     ArchiveStore, CHUNK_BYTES, Repositories,
-    channel::{Channel, FRAME_BYTES_MAX, Frame, Receiver, Sender, malformed},
+    channel::{Channel, FRAME_BYTES_MAX, FRAME_TIMEOUT, Frame, Receiver, Request, Sender, malformed},
     object::ObjectReader,
+    repository::{Snapshots, SnapshotsRequest},
     store::{Author, Limits},
 };
 
@@ -30,7 +31,10 @@ const LISTING_TIMEOUT: Duration = Duration::from_secs(300);
 impl ArchiveService {
     pub(super) async fn answer_device(&self, channel: &mut Channel, activity: &Activity) -> Result<(), End> {
         channel.receiver.set_bytes_max(REQUEST_BYTES_MAX);
-        let request: DeviceRequest = channel.receiver.request().await?;
+        let request: DeviceRequest = match channel.receiver.any_request(FRAME_TIMEOUT).await? {
+            Request::Released(request) => request,
+            Request::Extension(request) => return self.send_snapshots(request, &mut channel.sender, activity).await,
+        };
         let (ticket, by) = self.authorize(&request)?;
         let (hosted, copy) = (self.store_point(ticket.home)?, ticket.home.copy);
         let is_write = matches!(request.operation, ArchiveOperation::Put(_) | ArchiveOperation::Delete(_));
@@ -56,15 +60,14 @@ impl ArchiveService {
                 stored?;
             }
             ArchiveOperation::Get { name, range } => {
-                let reader = sender.during(store.open_object(copy, &name)).await??;
+                let reader = sender.during(async { store.open_object(copy, &store.file_of(copy, &name).await?).await }).await??;
                 record(only(&name), None);
-                get(store, copy, reader, range, sender).await?;
+                get(store, copy, name, reader, range, sender).await?;
             }
             ArchiveOperation::List => {
                 let _permit = sender.during(self.permits.for_listing()).await?;
-                let listing = sender.during(store.list(copy)).await??;
-                let slow = |_| Code::ServerBusy.because(format!("the listing took more than {} s", LISTING_TIMEOUT.as_secs()));
-                timeout(LISTING_TIMEOUT, sender.send_pages(listing)).await.map_err(slow)??;
+                let listing = sender.during(store.list_for_device(copy)).await??;
+                timeout(LISTING_TIMEOUT, sender.send_pages(listing)).await.map_err(|_| slow_listing())??;
             }
             ArchiveOperation::Delete(name) => {
                 let delete =
@@ -72,11 +75,21 @@ impl ArchiveService {
                 sender.during(delete).await??;
             }
             ArchiveOperation::Verify(name) => {
-                let object = sender.during(store.verify(copy, &name)).await??;
-                sender.feed(&ArchiveResponse::Object(object))?;
+                let object = sender.during(async { store.verify(copy, &store.file_of(copy, &name).await?).await }).await??;
+                sender.feed(&ArchiveResponse::Object(ObjectInfo { name, ..object }))?;
             }
         }
         Ok(channel.sender.send(&ArchiveResponse::Done).await?)
+    }
+
+    async fn send_snapshots(&self, request: SnapshotsRequest, sender: &mut Sender, activity: &Activity) -> Result<(), End> {
+        let (ticket, _) = self.authorize(&DeviceRequest { ticket: request.ticket, operation: ArchiveOperation::List })?;
+        let store = self.store_point(ticket.home)?.store;
+        let _in_use = activity.work();
+        let _permit = sender.during(self.permits.for_repository_listing(ticket.home.copy.guid)).await??;
+        let text = sender.during(store.in_copy(ticket.home.copy, |copy| Ok(Snapshots::encode(copy.catalogue())))).await??;
+        timeout(LISTING_TIMEOUT, sender.send_data(text.into())).await.map_err(|_| slow_listing())??;
+        Ok(sender.send(&ArchiveResponse::Done).await?)
     }
 
     /// A deletion with a ticket would bypass the trash.
@@ -107,6 +120,10 @@ impl ArchiveService {
         }
         Ok((ticket, holder))
     }
+}
+
+fn slow_listing() -> ArchiveRefusal {
+    Code::ServerBusy.because(format!("the listing took more than {} s", LISTING_TIMEOUT.as_secs()))
 }
 
 async fn put(hosted: &HostedStorePoint, ticket: &Ticket, object: ObjectInfo, channel: &mut Channel) -> Result<(), End> {
@@ -142,18 +159,19 @@ async fn receive_chunk(receiver: &mut Receiver, remaining: &mut u64) -> Result<V
 async fn get(
     store: &ArchiveStore,
     copy: CopyId,
+    name: ObjectName,
     mut reader: ObjectReader,
     range: ByteRange,
     sender: &mut Sender,
 ) -> Result<(), End> {
-    let (name, size) = (&reader.info.name, reader.info.size);
+    let size = reader.info.size;
     let beyond = || Code::InvalidRange.because(format!("offset {} is beyond the {size} bytes of object {name}", range.offset));
     let length = range.length_within(size).ok_or_else(beyond)?;
     if length < size {
-        store.note_range(copy, name, range.offset..range.offset + length);
+        store.note_range(copy, &reader.info.name, range.offset..range.offset + length);
         reader.select(range.offset, length);
     }
-    sender.feed(&ArchiveResponse::Object(reader.info.clone()))?;
+    sender.feed(&ArchiveResponse::Object(ObjectInfo { name, ..reader.info.clone() }))?;
     while reader.remaining() > 0 {
         let bytes;
         (reader, bytes) = sender.during(store.read(copy, reader, CHUNK_BYTES)).await??;

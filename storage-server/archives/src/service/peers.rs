@@ -10,9 +10,11 @@ use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ArchiveRespons
 use super::{ArchiveService, End};
 use crate::{
     ArchiveStore, ClientError, Pair,
-    channel::{Channel, Sender},
+    channel::{Channel, FRAME_TIMEOUT, Request, Sender, malformed},
     copy::Outgoing,
     merge::take_over,
+    pacer::Pacer,
+    sync::{self, Operation, Served, Subject},
 };
 
 /// The server at the other end of a connection.
@@ -28,11 +30,61 @@ impl Peer {
     }
 }
 
+/// The copy that a request is for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Side {
+    Source,
+    Home,
+    Leftover,
+}
+
+impl Side {
+    const fn of(operation: &CopyOperation) -> Self {
+        match operation {
+            CopyOperation::List
+            | CopyOperation::ListDamaged
+            | CopyOperation::ListRemovals
+            | CopyOperation::Seal
+            | CopyOperation::Read(_)
+            | CopyOperation::Verify(_) => Self::Source,
+            CopyOperation::ReadBack(_) | CopyOperation::Merge(_) => Self::Home,
+            CopyOperation::ListLeftover | CopyOperation::ReadLeftover(_) => Self::Leftover,
+        }
+    }
+}
+
 impl ArchiveService {
     pub(super) async fn answer_peer(&self, peer: &mut Peer, channel: &mut Channel) -> Result<(), End> {
-        let CopyRequest { id, generation, operation } = channel.receiver.request().await?;
+        let request = channel.receiver.any_request(FRAME_TIMEOUT).await?;
         let sender = &mut channel.sender;
-        let (store, copy) = sender.during(self.authorize_peer(peer, id, generation, &operation)).await??;
+        match request {
+            Request::Released(request) => self.answer_copy(peer, request, sender).await?,
+            Request::Extension(request) => self.answer_sync(peer, request, sender).await?,
+        }
+        Ok(sender.send(&ArchiveResponse::Done).await?)
+    }
+
+    async fn answer_sync(&self, peer: &mut Peer, request: sync::Request, sender: &mut Sender) -> Result<(), End> {
+        let sync::Request { subject, operation } = request;
+        let (id, generation, side) = match subject {
+            Subject::Source { id, generation } => (id, generation, Side::Source),
+            Subject::Leftover { id, generation } => (id, generation, Side::Leftover),
+            Subject::Partner { .. } => return Err(malformed("the request of a mirror on the lane of moves").into()),
+        };
+        let (store, copy) = sender.during(self.authorize_peer(peer, id, generation, side)).await??;
+        let served = Served { store, copy, subject };
+        if let Operation::Read(wanted) = operation {
+            let rate = if side == Side::Source { self.route(peer, id, generation)?.rate_bytes_per_second } else { None };
+            let outgoing = sender.during(served.outgoing(wanted, Pacer::new(rate))).await??;
+            return send(outgoing, sender).await;
+        }
+        let data = sender.during(served.respond(operation)).await??;
+        Ok(sender.send_data(data.into()).await?)
+    }
+
+    async fn answer_copy(&self, peer: &mut Peer, request: CopyRequest, sender: &mut Sender) -> Result<(), End> {
+        let CopyRequest { id, generation, operation } = request;
+        let (store, copy) = sender.during(self.authorize_peer(peer, id, generation, Side::of(&operation))).await??;
         match operation {
             CopyOperation::List => {
                 let listing = sender.during(store.list(copy)).await??;
@@ -66,7 +118,7 @@ impl ArchiveService {
                 sender.during(self.take_over(pair, terms, &store)).await??;
             }
         }
-        Ok(sender.send(&ArchiveResponse::Done).await?)
+        Ok(())
     }
 
     /// Tries both addresses that the server of the leftover can have.
@@ -91,21 +143,12 @@ impl ArchiveService {
         peer: &mut Peer,
         id: MoveId,
         generation: Generation,
-        operation: &CopyOperation,
+        side: Side,
     ) -> Result<(ArchiveStore, CopyId), ArchiveRefusal> {
-        let (own, other) = match operation {
-            CopyOperation::List
-            | CopyOperation::ListDamaged
-            | CopyOperation::ListRemovals
-            | CopyOperation::Seal
-            | CopyOperation::Read(_)
-            | CopyOperation::Verify(_) => self.route(peer, id, generation).map(|route| (route.from, route.to))?,
-            CopyOperation::ReadBack(_) | CopyOperation::Merge(_) => {
-                self.pair(peer, id, generation).await.map(|pair| (pair.home, pair.leftover))?
-            }
-            CopyOperation::ListLeftover | CopyOperation::ReadLeftover(_) => {
-                self.pair(peer, id, generation).await.map(|pair| (pair.leftover, pair.home))?
-            }
+        let (own, other) = match side {
+            Side::Source => self.route(peer, id, generation).map(|route| (route.from, route.to))?,
+            Side::Home => self.pair(peer, id, generation).await.map(|pair| (pair.home, pair.leftover))?,
+            Side::Leftover => self.pair(peer, id, generation).await.map(|pair| (pair.leftover, pair.home))?,
         };
         if other.server != peer.server {
             return Err(self.unknown(peer, id));

@@ -1,18 +1,18 @@
-//! The name under which a copy stores an object of a repository.
+//! The name of the file of an object in a repository.
 //!
 //! ```text
 //! data.<ID>.<arrived>              an object; the configuration has no ID
-//! data.<ID>.<arrived>.<deleted>    the same object in the trash
+//! data.<ID>.<arrived>.<deleted>    the same object in the trash of a copy without a journal
 //! ```
 //!
-//! Both times are in milliseconds since 1970. As parts of the name, they survive moves, merges and plain copies of the directory.
+//! Both times are in milliseconds since 1970. In a copy with a journal, a file keeps its name, and only its
+//! [periods](super::Periods) say when it is visible.
 
 use std::fmt::Write;
 
 use bursar_domain::{Hash, Timestamp};
 use bursar_protocol::{ObjectKey, ObjectKind, ObjectName};
 
-/// One period in which a repository had an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Stored {
     pub(crate) key: ObjectKey,
@@ -50,9 +50,18 @@ impl Stored {
         self.key.kind
     }
 
+    pub(crate) const fn is_lock(self) -> bool {
+        matches!(self.kind(), ObjectKind::Locks)
+    }
+
+    /// What identifies the object in all copies.
+    pub(crate) const fn upload(self) -> Self {
+        Self { deleted: None, ..self }
+    }
+
     /// Whether a name is neither that of a lock nor in the trash. A mirror must follow the changes of these objects.
     pub(crate) fn is_lasting(name: &ObjectName) -> bool {
-        Self::parse(name).is_none_or(|stored| stored.deleted.is_none() && stored.kind() != ObjectKind::Locks)
+        Self::parse(name).is_none_or(|stored| stored.deleted.is_none() && !stored.is_lock())
     }
 
     /// Like [`is_lasting`](Self::is_lasting), where the format of the archive is unknown. People also give a name like
@@ -74,19 +83,6 @@ impl Stored {
             _ => return false,
         };
         begins_with_time(rest) && Self::parse(name).is_none()
-    }
-
-    /// Whether it has been in the trash since `horizon`.
-    pub(crate) fn is_expired(self, horizon: Timestamp) -> bool {
-        self.deleted.is_some_and(|deleted| deleted <= horizon)
-    }
-
-    /// Whether the repository has it at a time in the past, or else now.
-    pub(crate) fn is_visible(self, at: Option<Timestamp>) -> bool {
-        match at {
-            None => self.deleted.is_none(),
-            Some(at) => self.kind() != ObjectKind::Locks && self.arrived <= at && self.deleted.is_none_or(|deleted| deleted > at),
-        }
     }
 }
 

@@ -15,7 +15,7 @@ use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectName};
 use tokio::time::Instant;
 
 use super::{ArchiveStore, ChangedCopies, Priority, inventories::Writer, states::States, unchecked::UncheckedReads};
-use crate::repository::Session;
+use crate::{repository::Session, state::State};
 
 /// What is known of a complete copy, also without its lock and its state.
 #[derive(Default)]
@@ -150,6 +150,11 @@ impl Accounts {
         self.missing.remove(&copy);
         self.changed_sizes.remove(&copy);
         self.changed_damage.remove(&copy);
+    }
+
+    /// For a store that is not used afterwards.
+    pub(super) fn take(&mut self, copy: CopyId) -> (Option<Account>, Option<State>) {
+        (self.copies.remove(&copy), self.states.take(copy))
     }
 
     /// The directory of a copy was expected, but does not exist. The ledger ignores the report unless the copy is the home.

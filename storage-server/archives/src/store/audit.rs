@@ -1,8 +1,9 @@
 //! Compares the state of a copy with its files.
 //!
-//! An *audit* reads the state from the inventory, and lists the directory. An object is damaged if it has no file, no known hash, or
+//! An *audit* reads the state from the records, and lists the directory. An object is damaged if it has no file, no known hash, or
 //! the file of another object with its name. A file without an entry is added: a put records its object only after that is durable,
-//! and copies of former versions have no inventory. Only a stray copy of a repository's file is ignored.
+//! and copies of former versions have no inventory. A journal [decides](State::periods_of_unrecorded) whether clients see it. Only a
+//! stray copy of a repository's file is ignored.
 //!
 //! Requests compare just the files that they use. A difference that is new starts an audit, because there are often more.
 
@@ -11,7 +12,7 @@ use std::{collections::BTreeSet, io};
 use bursar_domain::archive::Generation;
 use bursar_net::Folder;
 use bursar_protocol::ObjectName;
-use tracing::warn;
+use tracing::{error, warn};
 
 use super::{
     Account, LockedCopy,
@@ -19,10 +20,9 @@ use super::{
     inventories::{Found, Inventories, Tails},
 };
 use crate::{
-    inventory::text_of,
-    layout::{DAMAGED, OBJECT, SEAL, object_names},
+    layout::{DAMAGED, OBJECT, SEAL, object_names, sync_copy},
     object::read_entry,
-    state::{Change, Entry, State, Stored},
+    state::{Change, Entry, Periods, State, Stored},
 };
 
 /// What is known of a copy apart from its inventory.
@@ -87,7 +87,7 @@ impl LockedCopy<'_> {
 
     /// Whether a file is a copy that a person or a tool has made of a repository's file.
     pub(super) fn is_stray(&self, name: &ObjectName) -> bool {
-        Stored::is_derived(name) && self.state.get(name).is_none()
+        is_foreign(&self.state, name) && self.state.get(name).is_none()
     }
 
     /// Also compares the headers of `suspects` with their entries.
@@ -96,7 +96,7 @@ impl LockedCopy<'_> {
         let files = object_names(folder, OBJECT)?;
         let has_file = |name: &ObjectName| files.binary_search(name).is_ok();
         let inventories = Inventories::of(self.store, self.id, Some(folder));
-        let Found { newest: mut state, outdated, mut tails } = inventories.read()?;
+        let Found { newest: mut state, outdated, mut tails, has_gaps } = inventories.read()?;
         let known = self.store.account(|accounts| accounts.get(self.id).map(Markers::of));
         if known.is_some() {
             // After a failed sync, a file can look complete although the disk does not have it.
@@ -114,9 +114,23 @@ impl LockedCopy<'_> {
         }
 
         let Differences { unknown, vanished } = Differences::of(&state, &files);
-        let mut changes = entries_from_headers(folder, &state, &unknown)?;
+        let mut changes = entries_from_headers(folder, &state, &unknown, has_gaps)?;
+        let shows_more = changes.iter().any(|change| shows_new_object(&state, change));
+        if shows_more && state.head().position.is_some() {
+            changes.push(self.writer.next_head(self.store, &state, &changes));
+        }
         changes.extend(self.writer.unrecorded_deletions.iter().filter(|name| !has_file(name)).cloned().map(Change::Delete));
-        let saved = save(&inventories, folder, &mut state, &changes, tails);
+        if vanished > 0 {
+            let spares = state.catalogue().all().filter(|object| object.periods.is_spare()).map(|spare| spare.name());
+            changes.extend(spares.filter(|name| !has_file(name)).map(Change::Delete));
+        }
+        if has_gaps {
+            error!(copy = %self.id, "the journal and its duplicate are damaged, showing the files that they lack");
+            // A journal that was rewritten without these files would let them expire.
+            sync_copy(folder)?;
+        }
+        let may_record = has_gaps || changes.is_empty() || sync_copy(folder).is_ok();
+        let saved = save(&inventories, &mut state, &changes, tails, may_record);
         if saved.is_complete {
             self.writer.unrecorded_deletions.clear();
         }
@@ -128,7 +142,8 @@ impl LockedCopy<'_> {
         if vanished > 0 {
             damaged.extend(state.objects().map(|(name, _)| name).filter(|name| !has_file(name)));
         }
-        damaged.extract_if(.., |name| state.get(name).is_none()).for_each(|name| remove_damage_record(folder, &name));
+        let is_unneeded = |name: &ObjectName| state.get(name).is_none() || state.is_spare(name);
+        damaged.extract_if(.., is_unneeded).for_each(|name| remove_damage_record(folder, &name));
         let markers = Markers { seal: seal.max(state.seal), damaged };
         self.state = state;
         self.is_state_current = true;
@@ -171,7 +186,7 @@ impl Differences {
         for name in files {
             let entry = state.get(name);
             differences.vanished -= usize::from(entry.is_some());
-            if entry.map_or_else(|| !Stored::is_derived(name), |entry| entry.hash.is_none()) {
+            if entry.map_or_else(|| !is_foreign(state, name), |entry| entry.hash.is_none()) {
                 differences.unknown.push(name.clone());
             }
         }
@@ -179,16 +194,29 @@ impl Differences {
     }
 }
 
-fn entries_from_headers(folder: &dyn Folder, state: &State, names: &[ObjectName]) -> io::Result<Vec<Change>> {
+/// Whether a file without an entry is none of the copy's own.
+fn is_foreign(state: &State, name: &ObjectName) -> bool {
+    if state.has_journal() { Stored::parse(name).is_none() } else { Stored::is_derived(name) }
+}
+
+fn entries_from_headers(folder: &dyn Folder, state: &State, names: &[ObjectName], has_gaps: bool) -> io::Result<Vec<Change>> {
     let mut changes = Vec::new();
+    let mut previous = None;
     for name in names {
-        if let Some(found) = read_entry(folder, name)?
-            && (found.hash.is_some() || state.get(name).is_none())
-        {
-            changes.push(Change::Put(name.clone(), found));
-        }
+        let is_new = state.get(name).is_none();
+        let Some(found) = read_entry(folder, name)?.filter(|found| is_new || found.hash.is_some()) else { continue };
+        let periods = Stored::parse(name).filter(|_| is_new).map(|file| {
+            // The files of one upload follow each other, and only the first can become its object.
+            let is_twin = previous.replace(file.upload()) == Some(file.upload());
+            if is_twin { Periods::of_spare(state.catalogue().latest) } else { state.periods_of_unrecorded(file, has_gaps) }
+        });
+        changes.push(state.change_of(name.clone(), found, periods));
     }
     Ok(changes)
+}
+
+fn shows_new_object(state: &State, change: &Change) -> bool {
+    matches!(change, Change::Object(name, _, periods) if !periods.is_spare() && state.get(name).is_none())
 }
 
 struct Saved {
@@ -197,16 +225,17 @@ struct Saved {
     is_complete: bool,
 }
 
-/// Applies what an audit has found, and rewrites the inventory files that are behind.
-fn save(inventories: &Inventories<'_>, folder: &dyn Folder, state: &mut State, changes: &[Change], mut tails: Tails) -> Saved {
-    // A killed process may have left names unsynced. If they cannot be synced, they are served but not recorded.
-    let may_record = changes.is_empty() || folder.sync().is_ok();
+/// Applies what an audit has found, and rewrites the files that are behind.
+///
+/// A killed process may have left the names of objects unsynced. If they cannot be synced, they must not be recorded. An inventory
+/// serves them all the same, and a journal leaves them to the next audit.
+fn save(inventories: &Inventories<'_>, state: &mut State, changes: &[Change], mut tails: Tails, may_record: bool) -> Saved {
     if may_record && !changes.is_empty() {
         changes.iter().for_each(|change| state.apply(change));
         tails = [None; 2];
     }
-    let tails = inventories.catch_up(|| text_of(state), tails);
-    if !may_record {
+    let tails = inventories.catch_up(state, tails);
+    if !may_record && !state.has_journal() {
         // Removals are confirmed by their versions, so the state must keep that of the files.
         let version = state.version;
         changes.iter().for_each(|change| state.apply(change));

@@ -2,13 +2,16 @@
 
 use std::{io, mem};
 
-use bursar_domain::archive::CopyId;
+use bursar_domain::{Timestamp, archive::CopyId};
 use bursar_net::Folder;
 use bursar_protocol::{ArchiveRefusal, ObjectName};
 use tracing::{debug, warn};
 
 use super::{ArchiveStore, CopyLock, LockedCopy, StoreError, commit::Edit};
-use crate::layout::{self, LOST, OBJECT, PART, UPLOAD, file_name, if_found, incoming_name};
+use crate::{
+    layout::{self, LOST, OBJECT, UPLOAD, file_name, if_found, incoming_name, sync_copy},
+    state::{Change, Fact, Stored},
+};
 
 /// The file of an upload, or of a removed object. `Drop` cannot wait for the disk, so it leaves the file to [`ArchiveStore::sweep`].
 pub(super) struct Temporary {
@@ -48,7 +51,7 @@ impl ArchiveStore {
     pub(crate) async fn sweep(&self) {
         while let Some((copy, name)) = self.account(|accounts| accounts.abandoned.pop()) {
             let remove = move |lock: &mut CopyLock| {
-                Ok(if_found(lock.store.root()?.open(&copy.to_string()).and_then(|folder| folder.remove(&name)))?)
+                Ok(if_found(lock.store.root()?.open(&lock.store.name_of(copy)).and_then(|folder| folder.remove(&name)))?)
             };
             if let Err(error) = self.locked(copy, remove).await {
                 debug!(%copy, %error, "cannot remove an abandoned upload");
@@ -88,7 +91,22 @@ impl LockedCopy<'_> {
         for name in &names {
             if_found(self.folder.rename(&file_name(OBJECT, name), &file_name(LOST, name)))?;
         }
-        self.remove(names)
+        let uploads = names.iter().filter_map(Stored::parse).filter(|file| !file.is_lock()).map(Stored::upload);
+        let facts = uploads.map(Fact::GivenUp).collect();
+        self.remove_noting(names, facts)
+    }
+
+    /// Removes objects that have been in the trash since `horizon`.
+    pub(crate) fn expire(&mut self, horizon: Timestamp, mut names: Vec<ObjectName>) -> io::Result<()> {
+        // A sync can have brought one back since it was chosen.
+        names.retain(|name| self.catalogue().named(name).is_some_and(|object| object.is_expired(horizon)));
+        self.remove_noting(names, vec![Fact::Horizon(horizon)])
+    }
+
+    /// The facts tell other copies why the objects are absent.
+    fn remove_noting(&mut self, names: Vec<ObjectName>, facts: Vec<Fact>) -> io::Result<()> {
+        let notes = facts.into_iter().filter(|_| self.state.has_journal()).map(|fact| Edit::Note(Change::History(fact)));
+        self.commit(names.into_iter().map(Edit::Remove).chain(notes).collect())
     }
 
     /// A free name. No file has it yet.
@@ -103,19 +121,12 @@ impl LockedCopy<'_> {
         Ok(Temporary { store: self.store.clone(), copy: self.id, name, is_gone: false })
     }
 
-    /// A failed sync of the directory can have lost the names of these files, so none of them may become an object.
-    pub(super) fn discard_unfinished_files(&self) {
-        for name in [UPLOAD, PART].into_iter().flat_map(|prefix| self.folder.names(prefix).unwrap_or_default()) {
-            let _ = self.folder.remove(&name);
-        }
-    }
-
     /// Those of a former process. One of them can be a deleted object, whose rename is not synced. Its room is free only after that.
     pub(super) fn remove_temporary_files(&self) -> io::Result<()> {
         let names = self.folder.names(UPLOAD)?;
         for name in &names {
             self.folder.remove(name)?;
         }
-        if names.is_empty() { Ok(()) } else { self.folder.sync() }
+        if names.is_empty() { Ok(()) } else { sync_copy(&*self.folder) }
     }
 }

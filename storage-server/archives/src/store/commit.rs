@@ -4,8 +4,9 @@
 //! record what leaves ──> rename the files ──> sync the directory ──> record what has arrived ──> update the account
 //! ```
 //!
-//! A crash between two steps leaves at most files without entries, which the next [audit](super::audit) adds. So a new object
-//! needs no sync of its record. An entry without its file would be damage. Only a removal on two full disks risks that.
+//! A crash between two steps leaves at most files without entries, which the next [audit](super::audit) adds. An entry without its
+//! file would be damage. Only a removal on two full disks risks that. A journal syncs each record, because other copies rely on its
+//! positions. An inventory leaves those of new objects to the next writeback.
 
 use std::io;
 
@@ -20,27 +21,34 @@ use super::{
     inventories::Durability,
 };
 use crate::{
-    layout::{OBJECT, file_name, if_found, is_full},
-    state::{Change, Entry, Stored},
+    layout::{OBJECT, discard_unfinished_files, file_name, if_found, is_full, sync_copy},
+    state::{Change, Entry, Periods, Stored},
 };
 
-pub(super) enum Edit {
+pub(crate) enum Edit {
     /// Adds an object, or replaces its file.
     Put(NewFile),
     /// Like `Put`, but another copy still has the contents. The object stays damaged until its new file is durable.
     Repair(NewFile),
     /// The copy should have this object, but has no intact file of it.
-    Expect(ObjectName, Entry),
-    /// The new name must be free. A damaged object stays damaged, also in the trash: a rollback can bring back a snapshot that needs it.
+    Expect(ObjectName, Entry, Option<Periods>),
+    /// Only without a journal. The new name must be free. A damaged object stays damaged, also in the trash: a rollback can bring
+    /// back a snapshot that needs it.
     Rename { from: ObjectName, to: ObjectName },
     /// Only for the [collector](super::collector).
     Remove(ObjectName),
+    /// A change that concerns no file.
+    Note(Change),
+    /// The edits get a position in the history, so that other copies follow them.
+    Advance,
 }
 
 /// A complete and synced file in the directory of the copy.
-pub(super) struct NewFile {
-    pub(super) file: String,
-    pub(super) object: ObjectInfo,
+pub(crate) struct NewFile {
+    pub(crate) file: String,
+    pub(crate) object: ObjectInfo,
+    /// See [`State::change_of`](crate::state::State::change_of).
+    pub(crate) periods: Option<Periods>,
 }
 
 #[derive(Default)]
@@ -59,6 +67,7 @@ struct Steps {
     /// The names that get the damage of another name.
     inherit_damage: Vec<ObjectName>,
     expected: Vec<ObjectName>,
+    advances: bool,
 }
 
 struct FileRename {
@@ -80,18 +89,30 @@ enum Purpose {
 impl LockedCopy<'_> {
     /// See [`Edit::Rename`]. It skips the objects that do not exist.
     pub(crate) fn rename(&mut self, renames: Vec<(ObjectName, ObjectName)>) -> io::Result<()> {
+        if self.state.has_journal() {
+            return Err(io::Error::other("the copy has got a journal, so its files keep their names"));
+        }
         self.commit(renames.into_iter().map(|(from, to)| Edit::Rename { from, to }).collect())
     }
 
     /// After an error, each edit may or may not have taken effect.
-    pub(super) fn commit(&mut self, edits: Vec<Edit>) -> io::Result<()> {
+    pub(crate) fn commit(&mut self, edits: Vec<Edit>) -> io::Result<()> {
         if edits.is_empty() {
             return Ok(());
         }
-        let only_removes = edits.iter().all(|edit| matches!(edit, Edit::Remove(_)));
+        let is_removal = |edit: &Edit| matches!(edit, Edit::Remove(_));
+        let only_removes =
+            edits.iter().any(is_removal) && edits.iter().all(|edit| is_removal(edit) || matches!(edit, Edit::Note(_)));
         let mut steps = Steps::default();
         for edit in edits {
             self.plan(edit, &mut steps)?;
+        }
+        if only_removes {
+            steps.ahead.append(&mut steps.behind);
+        }
+        if steps.advances {
+            let head = self.writer.next_head(self.store, &self.state, &steps.behind);
+            steps.behind.push(head);
         }
         let written = if only_removes { self.write_removals(&steps) } else { self.write(&steps) };
         written.inspect_err(|_| self.is_state_current = false)?;
@@ -113,26 +134,28 @@ impl LockedCopy<'_> {
             Edit::Put(new) if self.state.get(&new.object.name).is_none() => self.plan_install(new, Purpose::Add, steps),
             Edit::Put(new) => self.plan_install(new, Purpose::Overwrite, steps),
             Edit::Repair(new) => self.plan_install(new, Purpose::Repair, steps),
-            Edit::Expect(name, entry) => {
+            Edit::Expect(name, entry, periods) => {
                 if self.stored_bytes(&name)?.is_some() {
                     // With a complete entry and a file, no audit would see the damage.
                     write_damage_record(&*self.folder, &name);
                 }
-                steps.ahead.push(Change::Put(name.clone(), entry));
+                steps.ahead.push(self.state.change_of(name.clone(), entry, periods));
                 steps.expected.push(name);
             }
             Edit::Rename { from, to } => self.plan_rename(from, to, steps)?,
             Edit::Remove(name) => self.plan_removal(name, steps)?,
+            Edit::Note(change) => steps.behind.push(change),
+            Edit::Advance => steps.advances = self.state.has_journal(),
         }
         Ok(())
     }
 
-    fn plan_install(&self, NewFile { file, object }: NewFile, purpose: Purpose, steps: &mut Steps) {
+    fn plan_install(&self, NewFile { file, object, periods }: NewFile, purpose: Purpose, steps: &mut Steps) {
         let entry = Entry::from(&object);
         let former = self.state.get(&object.name);
         steps.renames.push(FileRename { from: file, to: file_name(OBJECT, &object.name), purpose });
-        if former != Some(entry) {
-            steps.behind.push(Change::Put(object.name.clone(), entry));
+        if former != Some(entry) || periods.is_some() {
+            steps.behind.push(self.state.change_of(object.name.clone(), entry, periods));
             steps.must_sync_behind |= former.is_some();
         }
         if former.is_some() {
@@ -184,11 +207,13 @@ impl LockedCopy<'_> {
 
     fn write(&mut self, steps: &Steps) -> io::Result<()> {
         self.record(&steps.ahead, Durability::Immediate)?;
-        self.rename_durably(&steps.renames)?;
+        if !steps.renames.is_empty() || !self.state.has_journal() {
+            self.rename_durably(&steps.renames)?;
+        }
         for name in steps.behind.iter().filter_map(Change::object) {
             self.writer.unrecorded_deletions.remove(name);
         }
-        if steps.must_sync_behind {
+        if steps.must_sync_behind || self.state.has_journal() {
             return self.record(&steps.behind, Durability::Immediate);
         }
         let _added_by_the_next_audit = self.record(&steps.behind, Durability::Eventual);
@@ -208,7 +233,7 @@ impl LockedCopy<'_> {
                 for rename in &steps.renames {
                     if_found(self.folder.remove(&rename.from))?;
                 }
-                self.folder.sync()
+                sync_copy(&*self.folder)
             }
             renamed => renamed,
         }
@@ -222,7 +247,7 @@ impl LockedCopy<'_> {
         }
         self.folder.sync().inspect_err(|_| {
             self.undo(renames);
-            self.discard_unfinished_files();
+            discard_unfinished_files(&*self.folder);
         })
     }
 
@@ -249,7 +274,7 @@ impl LockedCopy<'_> {
         }
         // The mirror may never have got an object that was damaged.
         let mut changed = steps.ahead.iter().chain(&steps.behind).filter_map(Change::object).chain(were_damaged);
-        if changed.any(Stored::may_be_lasting) {
+        if steps.advances || (!self.state.has_journal() && changed.any(Stored::may_be_lasting)) {
             self.store.note_change(self.id);
         }
     }

@@ -14,7 +14,7 @@ use tracing::warn;
 use super::{Account, ArchiveStore, LockedCopy, StoreError};
 use crate::{
     CHUNK_BYTES,
-    layout::{DAMAGED, file_name, if_found},
+    layout::{DAMAGED, file_name, if_found, sync_copy},
     object::{FILE_MISSING, ObjectReader, damage, is_damage},
     pacer::{BLOCK_BYTES, Pacer},
     state::{Entry, Stored},
@@ -33,12 +33,12 @@ pub(super) fn or_missing(damage: Result<Option<Damage>, ArchiveRefusal>) -> Resu
 
 /// The file only preserves the record over a restart, and a damaged disk may refuse it.
 pub(super) fn write_damage_record(folder: &dyn Folder, name: &ObjectName) {
-    let _ = folder.append_file(&file_name(DAMAGED, name)).and_then(|_| folder.sync());
+    let _ = folder.append_file(&file_name(DAMAGED, name)).and_then(|_| sync_copy(folder));
 }
 
 /// If this fails, the damage is reported again after a restart, until the next scrub.
 pub(super) fn remove_damage_record(folder: &dyn Folder, name: &ObjectName) {
-    let _ = folder.remove(&file_name(DAMAGED, name)).and_then(|()| folder.sync());
+    let _ = folder.remove(&file_name(DAMAGED, name)).and_then(|()| sync_copy(folder));
 }
 
 impl ArchiveStore {
@@ -82,7 +82,7 @@ impl ArchiveStore {
             );
         }
         // A killed process may have left a repair unsynced.
-        self.in_copy(copy, |copy| Ok(copy.folder.sync()?)).await
+        self.in_copy(copy, |copy| Ok(copy.make_durable()?)).await
     }
 
     /// Records the damaged objects, and returns whether all have a file.
@@ -293,6 +293,9 @@ impl LockedCopy<'_> {
     }
 
     pub(super) fn mark_damaged(&self, name: &ObjectName) {
+        if self.state.is_spare(name) {
+            return;
+        }
         write_damage_record(&*self.folder, name);
         self.change_account(|account| _ = account.damaged.insert(name.clone()));
     }
@@ -328,11 +331,13 @@ impl LockedCopy<'_> {
         Ok(opened)
     }
 
-    /// A repository may have moved the object to its trash, or back, since it had this name.
-    pub(super) fn current_name(&self, name: ObjectName) -> ObjectName {
-        let Some(former) = Stored::parse(&name) else { return name };
-        let mut with_key = self.catalogue().with_key(former.key).map(|(stored, _)| stored);
-        with_key.find(|current| current.arrived == former.arrived).map_or(name, Stored::name)
+    /// Without a journal, a repository may have moved the object to its trash, or back, since it had this name. And another copy
+    /// can have it under another name.
+    pub(crate) fn current_name(&self, name: ObjectName) -> ObjectName {
+        let catalogue = self.catalogue();
+        let Some(file) = Stored::parse(&name) else { return name };
+        let same = catalogue.get(file).filter(|object| !object.periods.is_spare());
+        same.or_else(|| catalogue.counterpart(file)).map_or(name, |object| object.name())
     }
 
     fn replacements(&self) -> u64 {

@@ -1,4 +1,4 @@
-//! Keeps the inventory of each copy twice: in the copy's directory, and as a duplicate on another disk.
+//! Keeps the journal or the inventory of each copy twice: in the copy's directory, and as a duplicate on another disk.
 //!
 //! A disk that returns in an older state brings an older inventory with it. The duplicate is newer then, and names what is lost. It
 //! also takes the changes that a full or read-only disk refuses. Either file may fall behind; the higher version counts.
@@ -12,10 +12,10 @@ use tracing::warn;
 
 use super::{Account, ArchiveStore, CopyLock, LockedCopy};
 use crate::{
-    inventory::{Contents, InventoryFile, Tail, compaction_threshold, text_of},
-    layout::INVENTORY,
+    inventory::{Contents, InventoryFile, Tail, compaction_threshold, text_of, text_of_changes},
+    layout::{incoming_name, sync_copy},
     object::is_damage,
-    state::{Change, State},
+    state::{Change, Position, State},
 };
 
 /// An inventory file that has fallen behind is rewritten after one change for this many objects.
@@ -33,6 +33,8 @@ pub(super) struct Writer {
     pub(super) has_unsaved_findings: bool,
     /// Deletions for which neither disk had room.
     pub(super) unrecorded_deletions: BTreeSet<ObjectName>,
+    /// The last one that this process has made.
+    pub(super) last_position: Option<Position>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -56,6 +58,20 @@ pub(super) struct Found {
     /// The inventory in the copy's directory, if the duplicate is newer.
     pub(super) outdated: Option<State>,
     pub(super) tails: Tails,
+    /// Whether `newest` is only what is left of a damaged journal.
+    pub(super) has_gaps: bool,
+}
+
+impl Found {
+    fn of(own: Contents, duplicate: Contents) -> Self {
+        let rank = |contents: &Contents| (contents.state.version, contents.state.has_journal(), !contents.has_gaps);
+        if rank(&duplicate) > rank(&own) {
+            let Contents { state, tail, has_gaps } = duplicate;
+            return Self { newest: state, outdated: Some(own.state), tails: [None, tail], has_gaps };
+        }
+        let tails = [own.tail, duplicate.tail.filter(|_| duplicate.state == own.state)];
+        Self { newest: own.state, outdated: None, tails, has_gaps: own.has_gaps }
+    }
 }
 
 impl<'f> Inventories<'f> {
@@ -64,13 +80,13 @@ impl<'f> Inventories<'f> {
             copy,
             folder,
             duplicates: store.0.open_duplicates.as_ref().and_then(|open| open().ok()),
-            duplicate_name: copy.to_string(),
+            duplicate_name: store.name_of(copy),
         }
     }
 
-    fn files(&self) -> [Option<InventoryFile<'_>>; 2] {
+    fn files(&self, is_journal: bool) -> [Option<InventoryFile<'_>>; 2] {
         let duplicate = self.duplicates.as_deref().map(|folder| InventoryFile { folder, name: &self.duplicate_name });
-        [self.folder.map(|folder| InventoryFile { folder, name: INVENTORY }), duplicate]
+        [self.folder.map(|folder| InventoryFile::own(folder, is_journal)), duplicate]
     }
 
     /// A damaged file counts as empty, so that it does not keep a device from its objects. The other file then replaces it, although
@@ -83,40 +99,55 @@ impl<'f> Inventories<'f> {
             }
             contents => contents,
         };
-        let [own, duplicate] = self.files().map(|file| file.map_or(Ok(None), read).map(Option::unwrap_or_default));
-        let (own, duplicate): (Contents, Contents) = (own?, duplicate?);
-        if duplicate.state.version > own.state.version {
-            return Ok(Found { newest: duplicate.state, outdated: Some(own.state), tails: [None, duplicate.tail] });
+        let is_journal = self.folder.map_or(Ok(false), InventoryFile::has_journal)?;
+        let [own, duplicate] = self.files(is_journal).map(|file| file.map_or(Ok(None), read).map(Option::unwrap_or_default));
+        let mut found = Found::of(own?, duplicate?);
+        if is_journal && !found.newest.has_journal() {
+            found.newest.start_history();
+            found.has_gaps = true;
         }
-        let tails = [own.tail, duplicate.tail.filter(|_| duplicate.state == own.state)];
-        Ok(Found { newest: own.state, outdated: None, tails })
+        if found.has_gaps {
+            found.newest.version += 1;
+            found.tails = [None; 2];
+        }
+        Ok(found)
     }
 
     /// Rewrites the files that are behind, as far as their disks allow it.
-    pub(super) fn catch_up(&self, text: impl FnOnce() -> String, tails: Tails) -> Tails {
-        let text = LazyCell::new(text);
+    pub(super) fn catch_up(&self, state: &State, tails: Tails) -> Tails {
+        let text = LazyCell::new(|| text_of(state));
         let write = |file: InventoryFile<'_>| {
             let warn = |error: &io::Error| warn!(copy = %self.copy, file = file.name, %error, "cannot write an inventory");
             file.write(&text).inspect_err(warn).ok()
         };
-        let files = self.files();
-        [0, 1].map(|index| tails[index].or_else(|| files[index].and_then(write)))
+        let files = self.files(state.has_journal());
+        let mut tails = [0, 1].map(|index| tails[index].or_else(|| files[index].and_then(write)));
+        if state.has_journal() {
+            // A killed process may have left its last batch unsynced. If both fail, the next change rewrites the files.
+            let _ = self.update(state, &mut tails, Durability::Immediate, |_, tail| Ok(tail.ok_or(io::ErrorKind::InvalidData)?));
+        }
+        tails
+    }
+
+    pub(super) fn rename_duplicate_from(&self, name: &str) -> io::Result<()> {
+        self.duplicates.as_ref().ok_or(io::ErrorKind::NotFound)?.rename(name, &self.duplicate_name)
     }
 
     pub(super) fn has_duplicate(&self) -> bool {
-        let [_, duplicate] = self.files();
+        let [_, duplicate] = self.files(false);
         duplicate.is_some_and(|file| file.folder.open_file(file.name).is_ok())
     }
 
     /// Writes to both files, and succeeds if one has taken the change.
     fn update(
         &self,
+        state: &State,
         tails: &mut Tails,
         durability: Durability,
         write: impl Fn(InventoryFile<'_>, Option<Tail>) -> io::Result<Tail>,
     ) -> io::Result<()> {
         let mut result = Err(io::ErrorKind::NotFound.into());
-        for (file, tail) in self.files().into_iter().zip(tails) {
+        for (file, tail) in self.files(state.has_journal()).into_iter().zip(tails) {
             let (before, must_sync) = (tail.take(), durability == Durability::Immediate && result.is_err());
             let Some(file) = file else { continue };
             let written = write(file, before).and_then(|tail| if must_sync { file.sync(tail) } else { Ok(tail) });
@@ -132,7 +163,7 @@ impl<'f> Inventories<'f> {
 impl CopyLock {
     pub(super) fn remove_duplicate(&self) -> io::Result<()> {
         let Some(open) = &self.store.0.open_duplicates else { return Ok(()) };
-        InventoryFile { folder: &*open()?, name: &self.id.to_string() }.remove()
+        InventoryFile::remove_all(&*open()?, &[incoming_name(self.id), self.id.to_string()])
     }
 
     /// What a copy without a directory has lost. A deleted copy has no duplicate.
@@ -140,9 +171,13 @@ impl CopyLock {
         Inventories::of(&self.store, self.id, None).read()
     }
 
-    /// A move has completed the copy, whose own inventory has this text and tail.
-    pub(crate) fn complete(&self, state: State, text: String, own: Tail) {
-        let tails = Inventories::of(&self.store, self.id, None).catch_up(|| text, [Some(own), None]);
+    pub(crate) fn duplicated_state(&self) -> io::Result<State> {
+        Ok(self.read_duplicate()?.newest)
+    }
+
+    /// A move has completed the copy, whose own inventory has this tail.
+    pub(crate) fn complete(&self, state: State, own: Tail) {
+        let tails = Inventories::of(&self.store, self.id, None).catch_up(&state, [Some(own), None]);
         let writer = Writer { tails, ..Writer::default() };
         let _evicted_states = self.store.account(|accounts| {
             accounts.remove(self.id);
@@ -153,32 +188,62 @@ impl CopyLock {
 }
 
 impl LockedCopy<'_> {
-    /// Appends changes to the inventory. The state gets them even if that fails, but only until the end of the job.
-    pub(super) fn record(&mut self, changes: &[Change], durability: Durability) -> io::Result<()> {
+    /// Appends changes to the files. The state gets them even if that fails, but only until the end of the job.
+    pub(super) fn record(&mut self, changes: &[Change], mut durability: Durability) -> io::Result<()> {
         if changes.is_empty() {
-            return Ok(());
+            return self.make_journal_durable();
+        }
+        if self.state.has_journal() {
+            durability = Durability::Immediate;
         }
         changes.iter().for_each(|change| self.state.apply(change));
         self.writer.unaudited_changes += changes.len() as u64;
         let inventories = Inventories::of(self.store, self.id, Some(&*self.folder));
-        let append = |file: InventoryFile<'_>, tail: Option<Tail>| file.append(tail.ok_or(io::ErrorKind::InvalidData)?, changes);
-        if inventories.update(&mut self.writer.tails, durability, append).is_ok() {
+        let lines = text_of_changes(changes, &self.state);
+        let append = |file: InventoryFile<'_>, tail: Option<Tail>| file.append(tail.ok_or(io::ErrorKind::InvalidData)?, &lines);
+        if inventories.update(&self.state, &mut self.writer.tails, durability, append).is_ok() {
             return Ok(());
         }
-        // The state can have objects whose names are not durable, so the new files are made from the former ones.
         self.is_state_current = false;
+        if self.state.has_journal() {
+            return self.make_journal_durable();
+        }
+        // The state can have objects whose names are not durable, so the new files are made from the former ones.
         let mut recorded = inventories.read()?.newest;
         changes.iter().for_each(|change| recorded.apply(change));
         let text = text_of(&recorded);
-        inventories.update(&mut self.writer.tails, durability, |file, _| file.write(&text))
+        inventories.update(&recorded, &mut self.writer.tails, durability, |file, _| file.write(&text))
+    }
+
+    /// After an error, the state can be ahead of both files. No client and no other copy may rely on it until one has caught up.
+    pub(crate) fn make_journal_durable(&mut self) -> io::Result<()> {
+        if !self.state.has_journal() || self.writer.tails.iter().any(Option::is_some) {
+            return Ok(());
+        }
+        let text = text_of(&self.state);
+        let inventories = Inventories::of(self.store, self.id, Some(&*self.folder));
+        inventories.update(&self.state, &mut self.writer.tails, Durability::Immediate, |file, _| file.write(&text))
+    }
+
+    /// A killed process may have left its last change unsynced. Call it before a client learns that nothing is left to do.
+    pub(crate) fn make_durable(&mut self) -> io::Result<()> {
+        self.make_journal_durable()?;
+        sync_copy(&*self.folder)
     }
 
     /// Whether both files end where the state ends. One can be behind, or replaced, as on a disk that has returned in an older state.
     pub(super) fn are_inventories_current(&self) -> bool {
         let inventories = Inventories::of(self.store, self.id, Some(&*self.folder));
-        let mut files = inventories.files().into_iter().zip(self.writer.tails);
+        let mut files = inventories.files(self.state.has_journal()).into_iter().zip(self.writer.tails);
         !self.writer.has_unsaved_findings
             && files.all(|(file, tail)| file.is_none_or(|file| tail.is_some_and(|tail| file.ends_at(tail))))
+    }
+
+    /// Like [`are_inventories_current`](Self::are_inventories_current), but a file that is known to be behind does not count.
+    pub(crate) fn has_replaced_file(&self) -> bool {
+        let inventories = Inventories::of(self.store, self.id, Some(&*self.folder));
+        let mut files = inventories.files(self.state.has_journal()).into_iter().zip(self.writer.tails);
+        files.any(|(file, tail)| file.zip(tail).is_some_and(|(file, tail)| !file.ends_at(tail)))
     }
 
     /// Whether a file has fallen behind, or is mostly outdated.

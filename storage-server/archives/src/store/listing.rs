@@ -3,6 +3,7 @@
 use std::{collections::BTreeSet, io};
 
 use bursar_domain::{
+    Hash,
     archive::CopyId,
     archive_move::{Failure, Progress, Route},
 };
@@ -14,7 +15,7 @@ use crate::{
     copy::{Manifest, OnDamage},
     layout::{OBJECT, object_names},
     object::{self, read_entry},
-    state::Entry,
+    state::{Entry, Stored},
 };
 
 impl ArchiveStore {
@@ -26,16 +27,42 @@ impl ArchiveStore {
     /// Like [`confirm`](Self::confirm), which reports damage as a failure.
     pub async fn confirm_with(&self, on_damage: OnDamage, route: &Route) -> Result<Progress, ArchiveRefusal> {
         let copy = route.from.copy;
-        let manifest = match self.manifest(copy, on_damage).await {
+        let digest = match self.digest_for_move(copy, on_damage).await {
             Err(refusal) if refusal.code == Code::ArchiveNotHere => return Ok(Progress::Failed(Failure::SourceDamaged)),
             listed => listed?,
         };
         if self.account(|accounts| accounts.seal(copy)) != Some(route.to.copy.generation) {
             return Ok(Progress::Failed(Failure::DigestMismatch));
         }
-        let Ok(manifest) = manifest else { return Ok(Progress::Failed(Failure::SourceDamaged)) };
+        let Some(digest) = digest else { return Ok(Progress::Failed(Failure::SourceDamaged)) };
         bursar_net::point!("archive.confirm.checked");
-        Ok(Progress::Confirmed { digest: manifest.digest() })
+        Ok(Progress::Confirmed { digest })
+    }
+
+    /// `None` if the copy has damage that is not carried.
+    async fn digest_for_move(&self, copy: CopyId, on_damage: OnDamage) -> Result<Option<Hash>, ArchiveRefusal> {
+        match self.in_copy(copy, |copy| Ok(copy.state.has_journal().then(|| copy.state.whole_digest()))).await? {
+            Some(digest) => Ok(Some(digest).filter(|_| on_damage == OnDamage::Carry || !self.has_damage(copy))),
+            None => Ok(self.manifest(copy, on_damage).await?.ok().map(|manifest| manifest.digest())),
+        }
+    }
+
+    /// Each object of a repository has the name that it would have without a journal, so that clients can tell the trash.
+    pub(crate) async fn list_for_device(&self, copy: CopyId) -> Result<Listing, ArchiveRefusal> {
+        let list = |copy: &mut LockedCopy<'_>| Ok(if copy.state.has_journal() { Some(copy.list_journal()?) } else { None });
+        match self.in_copy(copy, list).await? {
+            Some(listing) => Ok(listing),
+            None => self.list(copy).await,
+        }
+    }
+
+    /// The file of an object in the [listing](Self::list_for_device) for a device.
+    pub(crate) async fn file_of(&self, copy: CopyId, name: &ObjectName) -> Result<ObjectName, ArchiveRefusal> {
+        let name = name.clone();
+        if Stored::parse(&name).is_none() {
+            return Ok(name);
+        }
+        self.in_copy(copy, move |copy| Ok(if copy.state.has_journal() { copy.current_name(name) } else { name })).await
     }
 
     /// The inner error is a damaged object that is not carried.
@@ -60,7 +87,11 @@ impl ArchiveStore {
     /// An object is listed as unreadable if its file has vanished, or is that of another object.
     pub(crate) async fn list(&self, copy: CopyId) -> Result<Listing, ArchiveRefusal> {
         let found = self.list_folder(self.folder_of(copy).await?).await?;
-        self.in_copy(copy, move |copy| Ok(copy.check_listing(found)?)).await
+        self.in_copy(copy, move |copy| {
+            copy.check_has_no_journal()?;
+            Ok(copy.check_listing(found)?)
+        })
+        .await
     }
 
     /// Objects that are put or deleted meanwhile may or may not be listed.
@@ -99,6 +130,24 @@ impl ArchiveStore {
 }
 
 impl LockedCopy<'_> {
+    fn list_journal(&mut self) -> io::Result<Listing> {
+        self.compare_files()?;
+        let damaged = self.damaged_names();
+        let mut listing = Listing::default();
+        for (file, Entry { size, hash }) in self.state.objects().filter(|(file, _)| !self.state.is_spare(file)) {
+            let listed = self.catalogue().named(&file).map(|object| Stored { deleted: object.deleted(), ..object.file }.name());
+            let hash = hash.filter(|_| !damaged.contains(&file));
+            let name = listed.unwrap_or(file);
+            match hash {
+                Some(hash) => listing.objects.push(ObjectInfo { name, size, hash }),
+                None => listing.unreadable.push(name),
+            }
+        }
+        listing.objects.sort_unstable_by(|one, other| one.name.cmp(&other.name));
+        listing.unreadable.sort_unstable();
+        Ok(listing)
+    }
+
     fn check_listing(&mut self, Listing { mut objects, unreadable }: Listing) -> io::Result<Listing> {
         self.compare_files()?;
         objects.retain(|object| !self.is_stray(&object.name));

@@ -13,7 +13,7 @@ use crate::{
     CHUNK_BYTES,
     object::{ObjectReader, has_invalid_header, rewrite_header},
     pacer::Pacer,
-    state::{Entry, Stored},
+    state::{Entry, Object, Stored},
 };
 
 impl ArchiveStore {
@@ -74,8 +74,8 @@ impl ArchiveStore {
             if !copy.lacks_hash(&damaged.name()) {
                 return Ok(Vec::new());
             }
-            let open = |(file, size): (Stored, u64)| {
-                ObjectReader::open_as(&*copy.folder, ObjectInfo { name: file.name(), size, hash: Hash::ZERO })
+            let open = |twin: Object<'_>| {
+                ObjectReader::open_as(&*copy.folder, ObjectInfo { name: twin.name(), size: twin.entry.size, hash: Hash::ZERO })
             };
             Ok(copy.catalogue().with_key(damaged.key).flat_map(open).collect())
         };
@@ -84,7 +84,7 @@ impl ArchiveStore {
             let name = name.clone();
             let record = move |copy: &mut LockedCopy<'_>| {
                 if copy.lacks_hash(&name) {
-                    copy.commit(vec![Edit::Expect(name, entry)])?;
+                    copy.commit(vec![Edit::Expect(name, entry, None)])?;
                 }
                 Ok(())
             };
@@ -126,7 +126,7 @@ impl ArchiveStore {
     async fn repair_from_twin(&self, copy: CopyId, name: &ObjectName) -> Result<Option<ObjectInfo>, ArchiveRefusal> {
         let Some(damaged) = Stored::parse(name) else { return Ok(None) };
         let find = move |copy: &mut LockedCopy<'_>| {
-            let with_key = copy.catalogue().with_key(damaged.key).map(|(twin, _)| twin.name());
+            let with_key = copy.catalogue().with_key(damaged.key).map(Object::name);
             let lacking = copy.state.get(&damaged.name()).filter(|_| copy.is_damaged(&damaged.name()));
             let is_twin = |twin: &ObjectName| !copy.is_damaged(twin) && copy.state.get(twin) == lacking;
             Ok(Vec::from_iter(with_key.filter(is_twin)))

@@ -27,10 +27,10 @@ use crate::{
 
 /// A lock for each copy, which exists while it is in use.
 #[derive(Default)]
-pub(crate) struct CopyLocks(Mutex<BTreeMap<CopyId, Weak<AsyncMutex<()>>>>);
+pub(super) struct CopyLocks(Mutex<BTreeMap<CopyId, Weak<AsyncMutex<()>>>>);
 
 impl CopyLocks {
-    pub(crate) fn of(&self, copy: CopyId) -> Arc<AsyncMutex<()>> {
+    pub(super) fn of(&self, copy: CopyId) -> Arc<AsyncMutex<()>> {
         let mut locks = lock(&self.0);
         locks.retain(|_, lock| lock.strong_count() > 0);
         let found = locks.get(&copy).and_then(Weak::upgrade).unwrap_or_default();
@@ -86,12 +86,16 @@ impl ArchiveStore {
 
 impl CopyLock {
     pub(crate) fn is_complete(&self) -> Result<bool, StoreError> {
-        Ok(if_found(self.store.root()?.open(&self.id.to_string()))?.is_some())
+        Ok(self.try_folder()?.is_some())
     }
 
-    /// The directory of the complete copy.
+    /// The directory of the complete copy, if there is one.
+    pub(crate) fn try_folder(&self) -> Result<Option<Box<dyn Folder>>, StoreError> {
+        Ok(if_found(self.store.root()?.open(&self.store.name_of(self.id)))?)
+    }
+
     pub(crate) fn folder(&self) -> Result<Box<dyn Folder>, StoreError> {
-        if_found(self.store.root()?.open(&self.id.to_string()))?.ok_or_else(|| {
+        self.try_folder()?.ok_or_else(|| {
             self.note_missing();
             Code::ArchiveNotHere.because(format!("the store point has no copy {}", self.id)).into()
         })

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, io};
 
 use bursar_domain::{Hash, archive::CopyId};
-use bursar_protocol::{ArchiveRefusal, ObjectInfo, ObjectKind, ObjectName};
+use bursar_protocol::{ArchiveRefusal, ObjectInfo, ObjectName};
 
 use super::{
     ArchiveStore, LockedCopy,
@@ -125,7 +125,7 @@ impl ArchiveStore {
 impl LockedCopy<'_> {
     pub(crate) fn listing(&mut self, without_locks: bool) -> io::Result<CopyListing> {
         self.compare_files()?;
-        let is_lock = |name: &ObjectName| Stored::parse(name).is_some_and(|stored| stored.kind() == ObjectKind::Locks);
+        let is_lock = |name: &ObjectName| Stored::parse(name).is_some_and(Stored::is_lock);
         let mut objects: Vec<_> = self.state.objects().filter(|(name, _)| !(without_locks && is_lock(name))).collect();
         objects.sort_by(|(one, _), (other, _)| one.cmp(other));
         let damaged = self.damaged_names();
@@ -150,7 +150,7 @@ impl LockedCopy<'_> {
             self.examine(&object.name)?;
             let entry = self.state.get(&object.name);
             let edit = match arrival {
-                Arrival::New(_) if entry.is_none() => Edit::Put,
+                Arrival::New(_) if entry.is_none() && !self.state.has_journal() => Edit::Put,
                 Arrival::Replacement(former) if entry.is_some_and(|entry| entry.hash == Some(former)) => {
                     self.remove(vec![object.name.clone()])?;
                     Edit::Put
@@ -163,7 +163,7 @@ impl LockedCopy<'_> {
                 }
             };
             names.push(object.name.clone());
-            edits.push(edit(NewFile { file, object }));
+            edits.push(edit(NewFile { file, object, periods: None }));
         }
         self.commit(edits)?;
         bursar_net::point!("mirror.objects.installed");

@@ -77,7 +77,6 @@ impl ArchiveStore {
             let Found { newest, tails: [_, duplicate], .. } = lock.read_duplicate()?;
             if duplicate.is_some() || newest.len() > 0 {
                 lock.create()?;
-                lock.open()?.compare_files()?;
             }
             Ok(())
         })
@@ -105,7 +104,7 @@ impl ArchiveStore {
             copy.check_seal(fence)?;
             copy.compare_files()?;
             lost.retain(|(name, _)| copy.state.get(name).is_none());
-            Ok(copy.commit(lost.into_iter().map(|(name, entry)| Edit::Expect(name, entry)).collect())?)
+            Ok(copy.commit(lost.into_iter().map(|(name, entry)| Edit::Expect(name, entry, None)).collect())?)
         })
         .await
     }
@@ -116,7 +115,7 @@ impl LockedCopy<'_> {
     /// contents, so a later listing can supply the hash.
     fn learn_hashes(&mut self, available: &[ObjectInfo]) -> io::Result<()> {
         let known = available.iter().filter(|object| self.lacks_hash(&object.name) && Stored::is_of_repository(&object.name));
-        self.commit(known.map(|object| Edit::Expect(object.name.clone(), Entry::from(object))).collect())
+        self.commit(known.map(|object| Edit::Expect(object.name.clone(), Entry::from(object), None)).collect())
     }
 
     /// A file with other contents may be their only copy, so only a person replaces it.

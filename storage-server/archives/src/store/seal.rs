@@ -11,7 +11,7 @@ use super::{
     inventories::{Durability, Inventories},
 };
 use crate::{
-    layout::{SEAL, if_found},
+    layout::{SEAL, if_found, sync_copy},
     state::Change,
 };
 
@@ -55,7 +55,7 @@ fn write_file(folder: &dyn Folder, seal: Generation, is_new: bool) -> io::Result
     let name = format!("{SEAL}{seal}");
     let written = folder.append_file(&name).and_then(|file| file.sync());
     bursar_net::point!("archive.seal.written");
-    let synced = written.and_then(|()| folder.sync());
+    let synced = written.and_then(|()| sync_copy(folder));
     if synced.is_err() && is_new {
         let _undone = folder.remove(&name);
     }

@@ -6,7 +6,7 @@ use bursar_domain::archive::CopyId;
 
 use crate::state::State;
 
-/// For all copies of a store point. An object takes 112 bytes in a tree that is at least half full.
+/// For all copies of a store point. An object takes 136 bytes in a tree that is at least half full.
 const OBJECTS_MAX: usize = 2_000_000;
 /// An empty state takes about as much memory as this many objects.
 const EMPTY_WEIGHT: usize = 10;
@@ -24,7 +24,7 @@ pub(super) struct States {
 }
 
 fn weight_of(state: &State) -> usize {
-    EMPTY_WEIGHT + state.len() + state.removals.as_ref().map_or(0, BTreeMap::len)
+    EMPTY_WEIGHT + state.weight()
 }
 
 impl States {

@@ -20,9 +20,9 @@ use bursar_protocol::{ArchiveRefusal, ObjectKind};
 
 use super::{ArchiveStore, measure};
 use crate::{
-    inventory::{fact_of, line},
-    layout::{INCOMING, LABEL, OBJECT, UPLOAD, if_found, incoming_name, object_names},
+    layout::{INCOMING, LABEL, OBJECT, UPLOAD, if_found, incoming_name, object_names, sync_copy},
     object::is_damage,
+    record::{fact_of, line},
     state::Stored,
 };
 
@@ -40,15 +40,14 @@ impl ArchiveStore {
     /// `None` if the copy has no directory.
     pub async fn describe(&self, copy: CopyId) -> Result<Option<Contents>, ArchiveRefusal> {
         self.locked(copy, move |lock| {
-            let root = lock.store.root()?;
-            if let Some(folder) = if_found(root.open(&copy.to_string()))? {
+            if let Some(folder) = lock.try_folder()? {
                 lock.load()?;
                 let account = lock.store.account(|accounts| accounts.get(copy).map(|account| (account.size, account.seal)));
                 let (size, seal) = account.unwrap_or_default();
                 let (label, is_repository) = (read_label(&*folder)?, is_repository(&*folder)?);
                 return Ok(Some(Contents { size, is_complete: true, seal, label, is_repository }));
             }
-            let Some(folder) = if_found(root.open(&incoming_name(copy)))? else { return Ok(None) };
+            let Some(folder) = if_found(lock.store.root()?.open(&incoming_name(copy)))? else { return Ok(None) };
             let size = Size { bytes: measure(&*folder, OBJECT)?, objects: object_names(&*folder, OBJECT)?.len() as u64 };
             Ok(Some(Contents { size, is_complete: false, seal: None, label: None, is_repository: false }))
         })
@@ -58,7 +57,7 @@ impl ArchiveStore {
     /// Durably gives a complete copy its label. After a restore of the authority, nothing else may know its device.
     pub async fn label(&self, copy: CopyId, label: Label) -> Result<(), ArchiveRefusal> {
         self.locked(copy, move |lock| {
-            let Some(folder) = if_found(lock.store.root()?.open(&copy.to_string()))? else { return Ok(()) };
+            let Some(folder) = lock.try_folder()? else { return Ok(()) };
             if read_label(&*folder)?.as_ref() != Some(&label) {
                 let temporary = format!("{UPLOAD}{LABEL}");
                 if_found(folder.remove(&temporary))?;
@@ -66,7 +65,7 @@ impl ArchiveStore {
                 file.append(text_of(&label).as_bytes())?;
                 file.sync()?;
                 folder.rename(&temporary, LABEL)?;
-                folder.sync()?;
+                sync_copy(&*folder)?;
             }
             Ok(())
         })

@@ -16,7 +16,7 @@ use super::{
 use crate::{
     layout::if_found,
     object::{Checksum, ObjectReader, ObjectWriter, is_damage},
-    state::Entry,
+    state::{Entry, Stored},
 };
 
 /// Who puts an object.
@@ -90,8 +90,7 @@ impl ArchiveStore {
         self.in_copy(copy, move |copy| {
             copy.check_seal(fence)?;
             if copy.state.get(&name).is_none() && copy.stored_bytes(&name)?.is_none() {
-                // A killed process may have left the removal unsynced.
-                copy.folder.sync()?;
+                copy.make_durable()?;
                 return Err(not_found(&name).into());
             }
             // With the deletion of a vanished object, its owner accepts the loss.
@@ -133,11 +132,14 @@ impl LockedCopy<'_> {
         object: ObjectInfo,
     ) -> Result<(), StoreError> {
         self.check_put(author, &object)?;
-        let new = NewFile { file: temporary.name.clone(), object };
-        self.commit(vec![match author {
+        let is_shared = Stored::parse(&object.name).is_some_and(|file| !file.is_lock());
+        let advances = is_shared && self.state.get(&object.name).is_none();
+        let new = NewFile { file: temporary.name.clone(), object, periods: None };
+        let edit = match author {
             Author::Device { .. } => Edit::Put(new),
             Author::Repair => Edit::Repair(new),
-        }])?;
+        };
+        self.commit([edit].into_iter().chain(advances.then_some(Edit::Advance)).collect())?;
         temporary.forget();
         Ok(())
     }

@@ -127,7 +127,19 @@ pub(super) struct Connection<'c> {
     connected: Option<(ArchiveClient, ArchiveTicket)>,
 }
 
-impl Connection<'_> {
+impl<'c> Connection<'c> {
+    /// For a command that has a session. Without `retry_timeout`, it has that of the other commands.
+    pub fn of_operator(
+        session: &'c mut Session<'_>,
+        archive: &Archive,
+        access: TicketAccess,
+        retry_timeout: Option<Duration>,
+    ) -> Self {
+        let source = TicketSource::Operator { client: session.client.clone(), archive: archive.id, stale: false };
+        let retry_timeout = retry_timeout.or(session.timeout).unwrap_or(RETRY_TIMEOUT);
+        Self { format: session.format, console: session.console, source, access, retry_timeout, connected: None }
+    }
+
     pub async fn archive(&self) -> Option<Archive> {
         self.source.archive().await
     }
@@ -251,6 +263,7 @@ impl Retries {
     /// Pauses before the next attempt. Returns `false` if the time is up.
     async fn wait(&mut self, action: &str, cause: &str, console: &mut Console) -> Result<bool, Failure> {
         match self.since {
+            _ if self.timeout.is_zero() => return Ok(false),
             Some(since) if since.elapsed() >= self.timeout => return Ok(false),
             Some(_) => {}
             None => {

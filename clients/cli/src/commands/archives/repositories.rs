@@ -4,19 +4,18 @@ use bursar_wire::{
     Client,
     archives::Archive,
     client::Answer,
-    query::ReadQuery,
-    repositories::{Repository, RollBack, SetQuota},
+    repositories::{Repository, SetQuota},
     sizes,
     times::timestamp,
 };
 use clap::Subcommand;
 
-use super::lookup::ArchiveReference;
+use super::{lookup::ArchiveReference, rollback::Rollback};
 use crate::{
     failure::{Exit, Failure},
     object::ApiObject,
     options::{ConfirmedOptions, EditOptions, VersionOptions, parse_as_of},
-    session::{Confirmation, Progress, Session, effect_of_edit},
+    session::{Confirmation, Session, effect_of_edit},
 };
 
 #[derive(Subcommand, Clone, Debug)]
@@ -31,19 +30,13 @@ pub enum RepositoryCommand {
         #[command(flatten)]
         options: EditOptions,
     },
-    /// Return a restic repository to an earlier time, and revoke the credentials that can change it
+    /// Return a restic repository to an earlier time or snapshot, and revoke the credentials that can change it
     #[command(after_help = "To see that time first: bursar credential add DEVICE --at TIME --out DIRECTORY")]
     Rollback {
         #[command(flatten)]
         archive: ArchiveReference,
-        /// Time to return to: RFC 3339, or an age such as 2h
-        #[arg(long, value_name = "TIME", value_parser = parse_time)]
-        to: String,
-        /// Wait until the server has finished the rollback
-        #[arg(long)]
-        wait: bool,
         #[command(flatten)]
-        options: ConfirmedOptions,
+        rollback: Rollback,
     },
     /// Accept a mass deletion in a restic repository, so that its trash expires again
     AcceptDeletions {
@@ -114,7 +107,7 @@ impl RepositoryCommand {
                 let answer = session.client.put(&format!("{}/quota", archive.api_path()), &quota, options.change()).await?;
                 show(session, &archive, &answer, options.change.dry_run, "changed")
             }
-            Self::Rollback { to, wait, options, .. } => roll_back(session, &archive, RollBack { to }, wait, &options).await,
+            Self::Rollback { rollback, .. } => rollback.run(session, &archive).await,
             Self::AcceptDeletions { options, .. } => {
                 let question = Confirmation::new(format!("Accept the deletions in {described}"), command("accept-deletions"));
                 let warning = format!("The {trash} in its trash expire again. What has passed its delay is removed at once.");
@@ -145,52 +138,4 @@ async fn act(
 fn show(session: &mut Session<'_>, before: &Archive, answer: &Answer, dry_run: bool, effect: &str) -> Result<(), Failure> {
     session.show_changed::<Archive>(answer, dry_run, effect_of_edit(before, answer, effect))?;
     if dry_run { Ok(()) } else { warn_if_pending(session, &answer.json()?) }
-}
-
-async fn roll_back(
-    session: &mut Session<'_>,
-    archive: &Archive,
-    request: RollBack,
-    wait: bool,
-    options: &ConfirmedOptions,
-) -> Result<(), Failure> {
-    let (to, path) = (&request.to, archive.api_path());
-    let question = Confirmation::new(
-        format!("Roll {} back to {to}", archive.described()),
-        format!("bursar archive rollback {} --to {to}", archive.guid),
-    )
-    .with_run_options(if wait { " --wait" } else { "" })
-    .with_warning(Some("Later backups move to the trash, and the device needs a new credential.".to_owned()));
-    let post = async |client: &Client, change| Ok(client.post(&format!("{path}/rollback"), &request, change).await?);
-    let answer = session.confirmed(question, options, post).await?;
-    if options.dry_run() || !wait {
-        return session.show_changed::<Archive>(&answer, options.dry_run(), "rolling back");
-    }
-    let show = format!("bursar archive show {}", archive.id);
-    let interrupted = Failure::new(Exit::Failed, "Stopped waiting. The rollback continues.", show.clone());
-    let read = async |client: &Client| client.get(&path, &ReadQuery::default()).await?.json().map(RollingBack);
-    let RollingBack(after) = session.follow(RollingBack(answer.json()?), read, interrupted).await?;
-    if after.is_removed() {
-        return Err(Failure::new(Exit::Failed, "The archive was lost or deleted during the rollback.", show));
-    }
-    session.show_one(&after)?;
-    let (device, destination) = (after.device, after.destination);
-    session.console.eprintln(&format!("next: bursar credential add id:{device} --destination id:{destination} --out DIRECTORY"))
-}
-
-struct RollingBack(Archive);
-
-impl Progress for RollingBack {
-    fn progress(&self) -> String {
-        let server = self.0.home.server_name.as_deref().unwrap_or_default();
-        if self.has_ended() {
-            "the rollback has ended".to_owned()
-        } else {
-            format!("waiting for server “{server}” to roll back")
-        }
-    }
-
-    fn has_ended(&self) -> bool {
-        self.0.is_removed() || self.0.repository.as_ref().is_none_or(|repository| repository.rolling_back_to.is_none())
-    }
 }

@@ -17,7 +17,9 @@ use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::{Attempt, NO_TARGET, Operator, one_of};
-use crate::checks::invariants::{StoredFile, directory_of_copy, file_of_object, lasting_files, object_of_file, sources};
+use crate::checks::invariants::{
+    DUPLICATES, StoredFile, directory_of_copy, file_of_object, lasting_files, object_of_file, sources,
+};
 use crate::faults::injected_faults::InjectedFaults;
 use crate::faults::nemesis::run_fault;
 use crate::faults::points::{Crash, REBUILT};
@@ -32,8 +34,6 @@ use crate::workload::{DESTINATION, OFFSITE, OperationOutcome};
 /// The clients repeat this much of their work in the plan.
 const WORK: Duration = Duration::from_secs(8);
 const OUTAGE: Duration = Duration::from_millis(300);
-/// The directory with the second inventory of each copy, in the data directory of a server.
-const INVENTORIES: &str = "inventories";
 
 /// What the mirror of a lost home has.
 struct Remainder {
@@ -60,7 +60,7 @@ impl Operator<'_> {
         if with_inventories {
             // A copy that has lost its directory and both inventories needs a promotion.
             let copies = disks.durable_entries(&path.join(&row.directory)).unwrap_or_default();
-            copies.keys().for_each(|copy| disks.erase(&server.root().join(INVENTORIES).join(copy)));
+            copies.keys().for_each(|copy| disks.erase(&server.root().join(DUPLICATES).join(copy)));
         }
         sleep(OUTAGE).await;
         server.host.power_on();

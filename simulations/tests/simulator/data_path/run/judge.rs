@@ -2,37 +2,17 @@
 
 use bursar_protocol::{ArchiveRefusalCode as Code, ByteRange, ObjectKind};
 
-use super::{Run, Verdict};
+use super::{Mirror, Run, Verdict};
 use crate::data_path::{
     history::{Entry, Side, Step},
     model::{Client, Objects},
 };
 
-/// How the copies may differ from the model because of a [known failure](crate::data_path::known_failures).
-#[derive(Clone, Copy, Default)]
-pub struct Leeway {
-    pub extra: Objects,
-    pub past_extra: Objects,
-    pub past_missing: Objects,
-}
-
-impl Leeway {
-    pub fn allow_extra(&mut self, objects: Objects) {
-        self.extra |= objects;
-        self.past_extra |= objects;
-    }
-
-    pub fn widen_past(&mut self, objects: Objects) {
-        self.past_extra |= objects;
-        self.past_missing |= objects;
-    }
-}
-
 impl Run {
     pub(super) async fn judge(&mut self, entry: &Entry) -> Verdict {
-        let leeway = std::mem::take(&mut self.leeway);
-        self.compare_present(leeway).await?;
-        self.compare_past(leeway).await?;
+        let open = std::mem::take(&mut self.left_open);
+        self.compare_present(open).await?;
+        self.compare_past(open).await?;
         if self.model.past.values().next_back() != Some(&self.model.visible) {
             self.model.past.insert(entry.moment, self.model.visible);
         }
@@ -50,21 +30,16 @@ impl Run {
         self.fleet.device(side, client).list().await.map_err(|refusal| format!("the {side:?} refuses {client:?}: {refusal}"))
     }
 
-    async fn compare_present(&mut self, leeway: Leeway) -> Verdict {
+    async fn compare_present(&mut self, open: Objects) -> Verdict {
         let seen = self.list(Side::Home, Client::Backup).await?;
-        let expected = self.model.visible;
-        if seen - (leeway.extra - expected) != expected {
-            return Err(format!("the home shows {seen:?}, not {expected:?}"));
-        }
-        self.model.visible = seen;
-        self.note_change(seen - expected);
-        Ok(())
+        let expected = std::mem::replace(&mut self.model.visible, seen);
+        if seen - open == expected - open { Ok(()) } else { Err(format!("the home shows {seen:?}, not {expected:?}")) }
     }
 
-    async fn compare_past(&mut self, leeway: Leeway) -> Verdict {
-        for (moment, expected) in self.model.past.clone().split_off(&self.model.horizon) {
+    async fn compare_past(&mut self, open: Objects) -> Verdict {
+        for (moment, expected) in self.model.past.clone().split_off(&self.model.earliest()) {
             let seen = self.list(Side::Home, Client::RestoreAt(moment)).await?;
-            if !(seen - expected - leeway.past_extra).is_empty() || !(expected - seen - leeway.past_missing).is_empty() {
+            if seen - open != expected - open {
                 return Err(format!("for the end of step {moment}, the home shows {seen:?}, not {expected:?}"));
             }
             self.model.past.insert(moment, seen);
@@ -73,8 +48,7 @@ impl Run {
     }
 
     async fn compare_mirror(&mut self) -> Verdict {
-        self.mirror.model = self.model.clone();
-        self.mirror.changed = Objects::NONE;
+        self.mirror = Mirror { model: self.model.clone(), is_behind: false, has_history: self.fleet.keeps_journals };
         let seen = self.list(Side::Mirror, Client::Restore).await?;
         if seen == self.model.visible { Ok(()) } else { Err(format!("the mirror shows {seen:?}, not {:?}", self.model.visible)) }
     }
@@ -98,12 +72,12 @@ impl Run {
     }
 
     fn check_space_is_freed(&self) -> Verdict {
-        let surplus = self.fleet.intact_objects(Side::Home) - self.model.needed() - self.risks.returned;
+        let surplus = self.fleet.intact_objects(Side::Home) - self.model.needed() - self.model.given_up;
         if surplus.is_empty() { Ok(()) } else { Err(format!("the home keeps {surplus:?}")) }
     }
 
     async fn restore(&self) -> Verdict {
-        let past = self.model.past.range(self.model.horizon..).map(|(moment, objects)| (Client::RestoreAt(*moment), *objects));
+        let past = self.model.past.range(self.model.earliest()..).map(|(moment, objects)| (Client::RestoreAt(*moment), *objects));
         for (client, objects) in past.chain([(Client::Restore, self.model.visible)]) {
             let device = self.fleet.device(Side::Home, client);
             for object in objects.iter() {

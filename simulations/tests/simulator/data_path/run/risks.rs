@@ -9,8 +9,6 @@ pub struct Risks {
     /// Those that were damaged while the other copy could not protect them.
     pub endangered: Objects,
     pub has_older_disk: bool,
-    /// Those that an older disk had a file of.
-    pub returned: Objects,
 }
 
 impl Risks {

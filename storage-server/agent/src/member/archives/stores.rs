@@ -135,7 +135,8 @@ impl Stores {
             let [volumes, duplicate_volumes] = [(); 2].map(|()| Arc::clone(&self.environment.volumes));
             let (open, open_duplicates) = (move || location.open(&*volumes), move || duplicates.open(&*duplicate_volumes));
             Arc::new(LocalStore {
-                store: ArchiveStore::with_duplicates(Arc::clone(&self.environment.detached), open, open_duplicates),
+                store: ArchiveStore::with_duplicates(Arc::clone(&self.environment.detached), open, open_duplicates)
+                    .with_entropy(Arc::clone(&self.environment.entropy)),
                 short_jobs: Semaphore::new(SHORT_JOBS_MAX),
                 deletions: Semaphore::new(DELETIONS_MAX),
                 cleanups: Semaphore::new(CLEANUPS_MAX),

@@ -12,6 +12,7 @@ use tracing::{info, warn};
 use super::{
     Archives,
     jobs::{Backoff, Job, JobError, repeat_report},
+    journals,
 };
 
 /// `may_delete` is whether the projection is confirmed. The task is started again when that changes.
@@ -73,6 +74,7 @@ async fn attempt(archives: &Archives, mut terms: Terms, may_delete: bool) -> Res
     // A revocation is in force from here on, whatever the state of the store point is.
     let terms = archives.stores.terms.store(terms).await?;
     let (copy, local) = (terms.home.copy, archives.stores.get(terms.home.store_point).ok_or("the store point was removed")?);
+    journals::convert(archives, &local.store, &terms).await;
     let has_acceptance = terms.acceptance.is_some();
     if has_acceptance && !may_delete {
         return pending().await;

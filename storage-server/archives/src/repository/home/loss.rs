@@ -9,7 +9,7 @@ use tracing::warn;
 use crate::{
     ArchiveStore,
     repository::healing::RepairTracker,
-    state::{Catalogue, Stored},
+    state::{Catalogue, Object, Stored},
 };
 
 pub(super) struct LostObjects {
@@ -68,20 +68,19 @@ impl ArchiveStore {
 impl LostObjects {
     fn of(catalogue: &Catalogue, mut names: Vec<ObjectName>, former: Option<Loss>) -> Self {
         let has_intact_key = catalogue.visible(ObjectKind::Keys).any(|key| names.binary_search(&key.name()).is_err());
-        let is_indispensable = |stored: Stored| match stored.kind() {
-            _ if stored.deleted.is_some() => false,
-            ObjectKind::Config => true,
-            ObjectKind::Keys => !has_intact_key,
-            _ => stored == Stored::MERGE_MARKER,
+        let is_indispensable = |object: Object<'_>| match object.kind() {
+            ObjectKind::Config => object.is_visible(None),
+            ObjectKind::Keys => object.is_visible(None) && !has_intact_key,
+            _ => false,
         };
-        names.retain(|name| !Stored::parse(name).is_some_and(is_indispensable));
+        names.retain(|name| *name != Stored::MERGE_MARKER.name() && !catalogue.named(name).is_some_and(is_indispensable));
         let mut loss = former;
-        for stored in names.iter().filter_map(Stored::parse) {
-            let is_indexed = matches!(stored.kind(), ObjectKind::Data | ObjectKind::Index);
-            if is_indexed || stored.kind() == ObjectKind::Snapshots {
+        for object in names.iter().filter_map(|name| catalogue.named(name)) {
+            let is_indexed = matches!(object.kind(), ObjectKind::Data | ObjectKind::Index);
+            if is_indexed || object.kind() == ObjectKind::Snapshots {
                 let loss = loss.get_or_insert(Loss { until: catalogue.latest, needs_index_repair: false });
                 loss.until = loss.until.max(catalogue.latest);
-                loss.needs_index_repair |= is_indexed && stored.deleted.is_none();
+                loss.needs_index_repair |= is_indexed && object.is_visible(None);
             }
         }
         Self { names, loss }

@@ -1,4 +1,4 @@
-//! Carries out what the terms of a repository order only once: a rollback, and the acceptance of a loss.
+//! Carries out what the terms of a repository order only once: a correction of times, a rollback, and the acceptance of a loss.
 
 use std::{collections::BTreeSet, io, sync::Arc};
 
@@ -28,6 +28,17 @@ impl ArchiveStore {
         now: Timestamp,
     ) -> Result<Arc<Terms>, ArchiveRefusal> {
         let copy = terms.home.copy;
+        if let Some(correction) = terms.correction {
+            self.keep_journal(&terms).await?;
+            let ordered = Arc::clone(&terms);
+            self.in_copy(copy, move |copy| {
+                copy.check_seal(ordered.fence)?;
+                Ok(copy.correct_times(correction, &ordered)?)
+            })
+            .await?;
+            warn!(%copy, reported = %correction.reported, at = %correction.at, "the clock was ahead, times of a repository corrected");
+            terms = files.store(Terms { correction: None, ..Terms::clone(&terms) }).await.map_err(unstored)?;
+        }
         if let Some(rollback) = terms.rollback {
             self.roll_back(&terms, rollback.to, now).await?;
             bursar_net::point!("repository.rolled_back");

@@ -7,16 +7,19 @@ use std::{collections::BTreeMap, io, ops::Range};
 
 use async_trait::async_trait;
 use bursar_domain::{archive::CopyId, repository::Access};
-use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ByteRange, DATA_BYTES_MAX, ObjectKey, ObjectKind, ObjectName};
+use bursar_protocol::{
+    ArchiveRefusal, ArchiveRefusalCode as Code, ByteRange, DATA_BYTES_MAX, ObjectKey, ObjectKind, ObjectName, PAGE_OBJECTS_MAX,
+};
 use bytes::Bytes;
 
 use super::{Gate, Pass};
 use crate::{
     ArchiveStore,
-    object::ObjectReader,
+    layout::{OBJECT, file_name},
+    object::{ObjectReader, stored_bytes},
     repository::{Chunks, Contents, ENTRY_BYTES, Entry},
     service::{ChunkSize, Permit},
-    state::Stored,
+    state::{Object, Stored},
     store::{LockedCopy, StoreError},
 };
 
@@ -34,16 +37,15 @@ enum Found<T> {
 
 impl Gate {
     pub(super) async fn stat(&self, key: ObjectKey) -> Result<Contents, ArchiveRefusal> {
-        self.enter(move |_, copy, pass| Ok(Contents::without_data(find(copy, &pass, key)?.1))).await
+        self.enter(move |_, copy, pass| Ok(Contents::without_data(find(copy, &pass, key)?.entry.size))).await
     }
 
     pub(super) async fn list(&self, kind: ObjectKind) -> Result<Contents, ArchiveRefusal> {
+        if kind == ObjectKind::Data {
+            self.notice_short_packs().await?;
+        }
         let list = async |entries_max| {
             let list = move |gate: &Self, copy: &mut LockedCopy<'_>, pass: Pass| {
-                // `restic check` compares this listing with the index, and reads no pack.
-                if kind == ObjectKind::Data && entries_max == SHORT_LISTING_MAX {
-                    copy.notice_vanished();
-                }
                 copy.with_session(|session, catalogue| session.healing.listed(catalogue, kind));
                 if let Some(fence) = gate.fence(&pass, copy) {
                     copy.session.runs.listed(kind, fence);
@@ -63,6 +65,33 @@ impl Gate {
         Ok(Contents { size: length, length, chunks: Box::new(Listing { entries: entries.into(), _permit: permit }) })
     }
 
+    /// `restic check` compares the listing of packs with the index, and reads none. So their files are measured first, without the lock.
+    async fn notice_short_packs(&self) -> Result<(), ArchiveRefusal> {
+        let store = self.store();
+        let mut last = None;
+        loop {
+            let page = move |_: &Self, copy: &mut LockedCopy<'_>, pass: Pass| {
+                let packs = copy.catalogue().packs_after(last).filter(|pack| pack.is_visible(pass.at()));
+                Ok(Vec::from_iter(packs.take(PAGE_OBJECTS_MAX).map(|pack| (pack.file, pack.entry.size))))
+            };
+            let packs = self.enter(page).await?;
+            let Some((end, _)) = packs.last() else { return Ok(()) };
+            last = Some(*end);
+            let is_last_page = packs.len() < PAGE_OBJECTS_MAX;
+            let folder = store.folder_of(self.copy).await?;
+            let is_short = move |(name, size): &(ObjectName, u64)| {
+                stored_bytes(&*folder, &file_name(OBJECT, name)).is_ok_and(|found| found != Some(*size))
+            };
+            let short = store
+                .run(move |_| Ok(Vec::from_iter(packs.into_iter().map(|(file, size)| (file.name(), size)).filter(is_short))));
+            let names = short.await?.into_iter().map(|(name, _)| name).filter(|name| !store.is_damaged(self.copy, name));
+            store.find_damaged(self.copy, names.collect()).await?;
+            if is_last_page {
+                return Ok(());
+            }
+        }
+    }
+
     /// `None` if there are more than `entries_max`.
     fn encode_listing(
         &self,
@@ -73,11 +102,12 @@ impl Gate {
     ) -> io::Result<Option<Vec<u8>>> {
         let remains = if kind == ObjectKind::Data { self.remains_of_packs(copy)? } else { BTreeMap::new() };
         let mut listing = Vec::new();
-        for (index, (stored, size)) in copy.catalogue().list(kind, pass.at()).enumerate() {
+        for (index, object) in copy.catalogue().list(kind, pass.at()).enumerate() {
             if index == entries_max {
                 return Ok(None);
             }
-            Entry { id: stored.key.id, size: remains.get(&stored).copied().unwrap_or(size) }.encode(&mut listing);
+            Entry { id: object.key().id, size: remains.get(&object.file).copied().unwrap_or(object.entry.size) }
+                .encode(&mut listing);
         }
         Ok(Some(listing))
     }
@@ -130,7 +160,7 @@ impl Gate {
             if key.kind == ObjectKind::Locks && pass.credential.restriction.is_some() {
                 copy.session.runs.lock_read();
             }
-            let name = find(copy, &pass, key)?.0.name();
+            let name = find(copy, &pass, key)?.name();
             let Ok(reader) = copy.open_checked(&name, ObjectReader::open)? else {
                 return Ok(Found::Suspect(name));
             };
@@ -211,7 +241,7 @@ impl Gate {
     }
 }
 
-fn find(copy: &LockedCopy<'_>, pass: &Pass, key: ObjectKey) -> Result<(Stored, u64), ArchiveRefusal> {
+fn find<'c>(copy: &'c LockedCopy<'_>, pass: &Pass, key: ObjectKey) -> Result<Object<'c>, ArchiveRefusal> {
     copy.catalogue().find(key, pass.at()).ok_or_else(|| Code::ObjectNotFound.because(format!("{key} does not exist")))
 }
 

@@ -1,6 +1,6 @@
 //! Carries out what the terms of a repository order: a rollback, and the expiry of the trash. Both can be repeated.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, io, sync::Arc};
 
 use bursar_domain::{
     Timestamp,
@@ -11,7 +11,8 @@ use bursar_protocol::{ArchiveRefusal, ObjectKind, ObjectName};
 
 use crate::{
     ArchiveStore,
-    state::{Catalogue, Stored},
+    state::{Catalogue, Object},
+    store::LockedCopy,
 };
 
 /// The most objects that one job changes, so that the requests of clients get the lock in between.
@@ -21,30 +22,28 @@ impl ArchiveStore {
     /// Moves to the trash what was added after `to`, and brings back what was deleted since. One added index that restic cannot
     /// read would keep it from restoring anything.
     pub async fn roll_back(&self, terms: &Terms, to: Timestamp, now: Timestamp) -> Result<(), ArchiveRefusal> {
-        let (copy, last_deletion) = (terms.home.copy, terms.last_deletion);
-        let plan = move |catalogue: &Catalogue| {
-            let deleted = catalogue.next_time(now, last_deletion);
-            let (locks, objects): (Vec<_>, Vec<_>) = catalogue.all().partition(|stored| stored.kind() == ObjectKind::Locks);
-            let added = objects.iter().filter(|stored| stored.deleted.is_none() && stored.arrived > to);
-            let mut renames: Vec<_> = added.map(|stored| (*stored, catalogue.in_trash(*stored, deleted))).collect();
-            let stays =
-                |stored: &Stored| catalogue.with_key(stored.key).any(|(other, _)| other.deleted.is_none() && other.arrived <= to);
-            let mut missing: Vec<_> = objects.iter().filter(|stored| stored.is_visible(Some(to)) && !stays(stored)).collect();
-            missing.dedup_by_key(|stored| stored.key);
-            renames.extend(missing.into_iter().map(|stored| (*stored, Stored { deleted: None, ..*stored })));
-            (locks, renames)
+        let copy = terms.home.copy;
+        let terms = Arc::new(terms.clone());
+        let locks =
+            self.read_catalogue(copy, |catalogue| catalogue.of_kind(ObjectKind::Locks).map(Object::name).collect()).await?;
+        self.change_in_batches(&terms, locks, |copy, names| copy.remove(names)).await?;
+        let ordered = Arc::clone(&terms);
+        let roll_back = move |copy: &mut LockedCopy<'_>| {
+            copy.check_seal(ordered.fence)?;
+            if copy.state().has_journal() {
+                copy.roll_back(to, &ordered, now)?;
+                bursar_net::point!("repository.rollback.renamed");
+                return Ok(Vec::new());
+            }
+            Ok(renames_of_rollback(copy.catalogue(), to, copy.time_of_change(&ordered, now)))
         };
-        let (locks, renames) = self.read_catalogue(copy, plan).await?;
-        self.remove_all(terms, &locks).await?;
-        for batch in renames.chunks(self.batch_size()) {
-            let (fence, batch): (_, Vec<_>) = (terms.fence, batch.iter().map(|(from, to)| (from.name(), to.name())).collect());
-            self.in_copy(copy, move |copy| {
-                copy.check_seal(fence)?;
-                Ok(copy.rename(batch)?)
-            })
-            .await?;
+        let renames = self.in_copy(copy, roll_back).await?;
+        let rename = |copy: &mut LockedCopy<'_>, renames| {
+            copy.rename(renames)?;
             bursar_net::point!("repository.rollback.renamed");
-        }
+            Ok(())
+        };
+        self.change_in_batches(&terms, renames, rename).await?;
         self.note_usage(copy);
         Ok(())
     }
@@ -58,9 +57,11 @@ impl ArchiveStore {
     pub async fn expire_trash(&self, terms: &Terms) -> Result<usize, ArchiveRefusal> {
         self.check_remaining_twins(terms).await?;
         let expired = self.expired(terms).await?;
-        self.remove_all(terms, &expired).await?;
+        let count = expired.len();
+        let horizon = terms.trash_horizon;
+        self.change_in_batches(terms, expired, move |copy, names| copy.expire(horizon, names)).await?;
         self.note_usage(terms.home.copy);
-        Ok(expired.len())
+        Ok(count)
     }
 
     pub async fn usage(&self, terms: &Terms) -> Result<Usage, ArchiveRefusal> {
@@ -73,9 +74,9 @@ impl ArchiveStore {
         let copy = terms.home.copy;
         let horizon = terms.trash_horizon;
         let find = move |catalogue: &Catalogue| {
-            let expired = catalogue.all().filter(|stored| stored.is_expired(horizon));
-            let twins = expired.flat_map(|stored| catalogue.with_key(stored.key)).map(|(twin, _)| twin);
-            twins.filter(|twin| !twin.is_expired(horizon)).map(Stored::name).collect()
+            let expired = catalogue.all().filter(|object| object.is_expired(horizon));
+            let twins = expired.flat_map(|object| catalogue.with_key(object.key()));
+            twins.filter(|twin| !twin.is_expired(horizon)).map(Object::name).collect()
         };
         let twins = self.read_catalogue(copy, find).await?;
         self.find_damaged(copy, twins).await?;
@@ -83,30 +84,37 @@ impl ArchiveStore {
     }
 
     /// An object stays while it can [repair](ArchiveStore::repair_locally) a damaged one that does not expire with it.
-    async fn expired(&self, terms: &Terms) -> Result<Vec<Stored>, ArchiveRefusal> {
-        let copy = terms.home.copy;
+    async fn expired(&self, terms: &Terms) -> Result<Vec<ObjectName>, ArchiveRefusal> {
         let horizon = terms.trash_horizon;
-        let is_expired = move |stored: &Stored| stored.is_expired(horizon);
-        let mut expired: Vec<_> =
-            self.read_catalogue(copy, move |catalogue| catalogue.all().filter(is_expired).collect()).await?;
-        let damaged = self.damaged_names(copy);
-        let needed: BTreeSet<_> =
-            damaged.iter().filter_map(Stored::parse).filter(|it| !is_expired(it)).map(|it| it.key).collect();
-        expired.retain(|stored| !needed.contains(&stored.key));
-        Ok(expired)
+        self.in_copy(terms.home.copy, move |copy| {
+            let catalogue = copy.catalogue();
+            let damaged = copy.damaged_names().into_iter().filter_map(|name| catalogue.named(&name));
+            let needed: BTreeSet<_> = damaged.filter(|object| !object.is_expired(horizon)).map(Object::key).collect();
+            Ok(catalogue
+                .all()
+                .filter(|object| object.is_expired(horizon) && !needed.contains(&object.key()))
+                .map(Object::name)
+                .collect())
+        })
+        .await
     }
 
     pub(super) fn batch_size(&self) -> usize {
         BATCH_MAX.min(self.batching().objects)
     }
 
-    async fn remove_all(&self, terms: &Terms, objects: &[Stored]) -> Result<(), ArchiveRefusal> {
-        let (copy, fence) = (terms.home.copy, terms.fence);
-        for batch in objects.chunks(self.batch_size()) {
-            let names: Vec<ObjectName> = batch.iter().copied().map(Stored::name).collect();
-            self.in_copy(copy, move |copy| {
+    async fn change_in_batches<T: Clone + Send + Sync + 'static>(
+        &self,
+        terms: &Terms,
+        items: Vec<T>,
+        change: impl Fn(&mut LockedCopy<'_>, Vec<T>) -> io::Result<()> + Copy + Send + 'static,
+    ) -> Result<(), ArchiveRefusal> {
+        let fence = terms.fence;
+        for batch in items.chunks(self.batch_size()) {
+            let batch = batch.to_vec();
+            self.in_copy(terms.home.copy, move |copy| {
                 copy.check_seal(fence)?;
-                Ok(copy.remove(names)?)
+                Ok(change(copy, batch)?)
             })
             .await?;
         }
@@ -120,4 +128,15 @@ impl ArchiveStore {
     ) -> Result<T, ArchiveRefusal> {
         self.in_copy(copy, move |copy| Ok(read(copy.catalogue()))).await
     }
+}
+
+/// Without a journal, the names of the files say what is in the trash. An object that comes back loses its deletion.
+fn renames_of_rollback(catalogue: &Catalogue, to: Timestamp, now: Timestamp) -> Vec<(ObjectName, ObjectName)> {
+    let added = catalogue.all().filter(|object| object.is_shared() && object.is_visible(None) && object.arrived() > to);
+    let mut renames: Vec<_> = added.map(|object| (object.name(), catalogue.in_trash(object.file, now).name())).collect();
+    let stays = |key| catalogue.with_key(key).any(|other| other.is_visible(None) && other.arrived() <= to);
+    let mut missing: Vec<_> = catalogue.all().filter(|object| object.is_visible(Some(to)) && !stays(object.key())).collect();
+    missing.dedup_by_key(|object| object.key());
+    renames.extend(missing.into_iter().map(|object| (object.name(), object.file.upload().name())));
+    renames
 }

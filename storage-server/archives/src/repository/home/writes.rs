@@ -75,7 +75,7 @@ impl Gate {
         self.check_write(pass, key, Access::can_add)?;
         self.check_restriction(copy, pass, key)?;
         let admitted = copy.with_session(|session, catalogue| {
-            let existing = catalogue.find(key, None).map(|(stored, _)| stored);
+            let existing = catalogue.find(key, None).map(|object| object.file);
             let room = match existing {
                 Some(_) => Room::of_repetition(key.kind),
                 None => Room::of(catalogue, session, pass.terms.quota, key.kind)?,
@@ -161,8 +161,7 @@ impl Gate {
         if matches!(key.kind, ObjectKind::Config | ObjectKind::Snapshots) {
             self.store().note_usage(self.copy);
         }
-        let arrived = copy.catalogue().next_time(self.now(), pass.terms.last_deletion);
-        let stored = existing.unwrap_or(Stored { key, arrived, deleted: None });
+        let stored = existing.unwrap_or_else(|| copy.new_file(key, &pass.terms, self.now()));
         copy.commit_streamed(upload, stored.name(), pass.terms.fence)?;
         if key.kind == ObjectKind::Snapshots {
             // A backup reads none of the packs that it refers to.
@@ -188,8 +187,8 @@ impl Gate {
 
     /// The names that a deletion affects, if it is allowed.
     fn deletable(&self, copy: &mut LockedCopy<'_>, pass: &Pass, key: ObjectKey) -> Result<Vec<Stored>, StoreError> {
-        let with_key = copy.catalogue().with_key(key).map(|(stored, _)| stored);
-        let visible: Vec<_> = with_key.filter(|stored| stored.is_visible(pass.at())).collect();
+        let with_key = copy.catalogue().with_key(key);
+        let visible: Vec<_> = with_key.filter(|object| object.is_visible(pass.at())).map(|object| object.file).collect();
         if !visible.is_empty() {
             self.check_write(pass, key, |access| access == Access::Backup)?;
             if key.kind != ObjectKind::Locks {
@@ -231,8 +230,7 @@ impl Gate {
             self.note_lock_deletion(copy, pass, key, !visible.is_empty());
         }
         if visible.is_empty() {
-            // A killed process may have left the deletion unsynced.
-            return Ok(copy.folder.sync()?);
+            return Ok(copy.make_durable()?);
         }
         if copy.session.recent_puts.has_one_within(key, age, begun) {
             return Err(Code::ServerBusy.because(format!("{key} may have been uploaded again during its deletion")).into());
@@ -250,9 +248,7 @@ impl Gate {
         }
         copy.session.has_deleted = true;
         copy.session.needed_quota = None;
-        let catalogue = copy.catalogue();
-        let deleted = catalogue.next_time(self.now(), pass.terms.last_deletion);
-        copy.rename(visible.into_iter().map(|stored| (stored.name(), catalogue.in_trash(stored, deleted).name())).collect())?;
+        copy.hide(visible, &pass.terms, self.now())?;
         self.record_access(pass, None, Some(key));
         self.report_healing(copy, pass, key.kind);
         Ok(())

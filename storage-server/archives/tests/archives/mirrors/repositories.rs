@@ -1,6 +1,7 @@
 //! The mirror of a restic repository.
 
 mod damaged_trash;
+mod journals;
 mod losses;
 mod work;
 
@@ -68,6 +69,7 @@ fn terms(home: Location, access: Access) -> Terms {
         earlier_locks: Vec::new(),
         acceptance: None,
         loss: None,
+        correction: None,
         lost: Vec::new(),
     }
 }

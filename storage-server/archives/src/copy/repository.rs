@@ -1,0 +1,101 @@
+//! The move of a repository that has a journal: sync until little remains, seal, and sync once more with the locks.
+
+use bursar_domain::{
+    archive::CopyId,
+    archive_move::{Failure, digest_with_damage},
+};
+use bursar_macros::boxed;
+use bursar_protocol::ArchiveRefusal;
+
+use super::{Copied, CopyError, OnDamage, Settling, SourceClient, inconsistent};
+use crate::{
+    ArchiveStore,
+    layout::PART,
+    store::{Limits, measure},
+    sync::{Mode, Replica, SyncError},
+};
+
+impl From<SyncError> for CopyError {
+    fn from(error: SyncError) -> Self {
+        match error {
+            SyncError::Own(refusal) => refusal.into(),
+            SyncError::Peer(error) => error.into(),
+        }
+    }
+}
+
+#[boxed]
+pub(super) async fn copy(
+    on_damage: OnDamage,
+    mut source: SourceClient,
+    target: &ArchiveStore,
+    copy: CopyId,
+    limits: Limits,
+    progress: &(dyn Fn(u64) + Send + Sync),
+) -> Result<Copied, CopyError> {
+    let progress = || progress(target.account(|accounts| accounts.incoming(copy)).unwrap_or(0));
+    let mut replica = Replica { store: target.incoming(), progress: &progress, ..Replica::of(target, copy, limits) };
+    let resumed_bytes = count_files(&replica).await?;
+    let mut settling = Settling::begin();
+    loop {
+        let pass = replica.prepare(&mut source.peer, Mode::Replace, false).await?.expect("a replacement cannot diverge");
+        let bytes = pass.bytes();
+        let is_first = settling.settled_bytes == 0;
+        check_room(&replica, bytes.saturating_sub(if is_first { resumed_bytes } else { 0 })).await?;
+        if bytes <= settling.settled_bytes && !is_first {
+            break;
+        }
+        replica.apply(&mut source.peer, pass).await?;
+        repair(&replica, &mut source, on_damage).await?;
+        settling.end_pass(bytes)?;
+    }
+    source.seal().await?;
+    bursar_net::point!("archive.copy.sealed");
+    replica.takes_locks = true;
+    replica.sync(&mut source.peer, Mode::Replace).await?;
+    repair(&replica, &mut source, on_damage).await?;
+    target.complete_incoming(copy, replica.store).await?;
+    copied(target, copy).await?.ok_or_else(|| inconsistent("the new copy has lost its journal".to_owned()))
+}
+
+/// The report of a complete copy. `None` if it has no journal.
+pub(super) async fn copied(target: &ArchiveStore, copy: CopyId) -> Result<Option<Copied>, ArchiveRefusal> {
+    target
+        .in_copy(copy, |copy| {
+            let state = copy.state();
+            let digest = state.whole_digest();
+            let digest = if copy.store.has_damage(copy.id) { digest_with_damage(digest) } else { digest };
+            Ok(state.has_journal().then_some(Copied { digest, size: state.size() }))
+        })
+        .await
+}
+
+/// Counts what earlier attempts have copied, and returns the bytes of its parts.
+async fn count_files(replica: &Replica<'_>) -> Result<u64, ArchiveRefusal> {
+    let room = replica.room.clone();
+    let resumed_bytes = replica.store.in_copy(replica.copy, move |copy| {
+        let resumed_bytes = measure(&*copy.folder, PART)?;
+        room.account(|accounts| accounts.set_incoming(copy.id, Some(copy.state().size().bytes + resumed_bytes)));
+        Ok(resumed_bytes)
+    });
+    resumed_bytes.await.inspect(|_| (replica.progress)())
+}
+
+/// A move that cannot fit fails before it has filled the disk.
+async fn check_room(replica: &Replica<'_>, bytes: u64) -> Result<(), ArchiveRefusal> {
+    let space = replica.room.run(|store| Ok(store.root()?.space()?)).await?;
+    replica.room.account(|accounts| accounts.check_room(bytes, replica.limits, space))
+}
+
+/// The source can have repaired an object since an earlier pass.
+async fn repair(replica: &Replica<'_>, source: &mut SourceClient, on_damage: OnDamage) -> Result<(), CopyError> {
+    if replica.store.has_damage(replica.copy) {
+        replica.repair(&mut source.peer).await?;
+    }
+    match replica.store.damaged_names(replica.copy).first() {
+        Some(name) if on_damage == OnDamage::Fail => {
+            Err(CopyError { failure: Failure::SourceDamaged, is_retryable: false, detail: format!("object {name} is damaged") })
+        }
+        _ => Ok(()),
+    }
+}

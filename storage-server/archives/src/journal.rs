@@ -1,0 +1,186 @@
+//! The journal of a repository's copy: the file that has its [state](crate::state), with its trash and its history.
+//!
+//! It begins with a checkpoint, and changes are appended in batches. A batch counts only with its last line, which has the versions
+//! before and after it. The last `put` of a file has all its [periods](crate::state::Periods).
+//!
+//! ```text
+//! bursar journal 1
+//! put index.3f….100 70 <hash> 100-        the checkpoint
+//! history
+//! head <position> none
+//! commit 0 7
+//! put index.3f….100 70 <hash> 100-200     a client has deleted the object
+//! head <position> none
+//! commit 7 9
+//! delete index.3f….100                    it has expired
+//! horizon 200
+//! commit 9 11
+//! ```
+//!
+//! A crash can tear only the last batch. An invalid line before that is damage, and the other lines are all that is left.
+
+use crate::{
+    inventory::{Contents, Tail, compaction_threshold},
+    record::{fact_of, line},
+    state::{Change, Fact, State},
+};
+
+const FORMAT: &str = "bursar journal 1";
+/// A change can have a `commit` of its own.
+const LINES_PER_CHANGE: u64 = 2;
+
+/// The contents of a new file.
+pub(crate) fn checkpoint(state: &State) -> String {
+    let mut text = line(FORMAT);
+    let facts = state.history().into_iter().flat_map(|history| history.facts());
+    let history = [Fact::Reset].into_iter().chain(facts).chain([Fact::Head(state.head())]).map(Change::History);
+    let changes = state.objects_as_changes().chain(state.seal.map(Change::Seal)).chain(state.removals_as_changes());
+    text.extend(changes.chain([Change::Latest(state.catalogue().latest)]).chain(history).map(|change| change.line()));
+    text + &line(&format!("commit 0 {}", state.version))
+}
+
+/// The lines for changes that have led to this version.
+pub(crate) fn batch(changes: &[Change], version: u64) -> String {
+    let commit = line(&format!("commit {} {version}", version - changes.len() as u64));
+    changes.iter().map(Change::line).chain([commit]).collect()
+}
+
+pub(crate) struct Parser {
+    state: State,
+    /// The changes since the last intact batch.
+    pending: Vec<Change>,
+    lines: u64,
+    /// Whether any line has shown that the file is a journal.
+    is_journal: bool,
+    has_checkpoint: bool,
+    has_invalid_line: bool,
+    /// The last version in a file that has an invalid line before its last batch.
+    damaged_until: Option<u64>,
+}
+
+impl Default for Parser {
+    fn default() -> Self {
+        Self {
+            state: State::with_history(),
+            pending: Vec::new(),
+            lines: 0,
+            is_journal: false,
+            has_checkpoint: false,
+            has_invalid_line: false,
+            damaged_until: None,
+        }
+    }
+}
+
+impl Parser {
+    pub(crate) fn push(&mut self, line: &[u8]) {
+        self.lines += 1;
+        if fact_of(line).and_then(|fact| self.push_fact(fact)).is_none() {
+            self.has_invalid_line = true;
+        }
+    }
+
+    fn push_fact(&mut self, fact: &str) -> Option<()> {
+        if fact == FORMAT {
+            self.is_journal = true;
+        } else if let Some(versions) = fact.strip_prefix("commit ") {
+            let (before, after) = versions.split_once(' ')?;
+            self.commit(before.parse().ok()?, after.parse().ok()?);
+        } else if self.has_checkpoint {
+            self.pending.push(Change::parse(fact)?);
+        } else {
+            self.state.apply(&Change::parse(fact)?);
+        }
+        Some(())
+    }
+
+    fn commit(&mut self, before: u64, after: u64) {
+        let is_next = self.has_checkpoint && before == self.state.version;
+        if !self.has_invalid_line && (is_next || !self.has_checkpoint) {
+            self.pending.drain(..).for_each(|change| self.state.apply(&change));
+            self.state.version = after;
+        } else if !is_next {
+            self.has_invalid_line = true;
+            self.damaged_until = Some(after);
+        }
+        self.is_journal = true;
+        self.has_checkpoint = true;
+    }
+
+    /// `end` is the size of the file, if its last line is complete.
+    pub(crate) fn finish(mut self, end: Option<u64>) -> Contents {
+        if !self.is_journal {
+            return Contents::default();
+        }
+        let has_gaps = self.damaged_until.is_some() || !self.has_checkpoint;
+        if has_gaps {
+            self.pending.iter().for_each(|change| self.state.apply(change));
+            // No position describes what is left.
+            self.state.apply(&Change::History(Fact::Reset));
+            self.state.version = self.damaged_until.unwrap_or(0);
+        }
+        self.state.shrink_to_fit();
+        let is_whole = !has_gaps && !self.has_invalid_line && self.pending.is_empty();
+        let is_compact = self.lines <= LINES_PER_CHANGE * compaction_threshold(self.state.weight() as u64);
+        Contents { tail: end.filter(|_| is_whole && is_compact).map(Tail::at), state: self.state, has_gaps }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bursar_domain::Timestamp;
+    use bursar_protocol::ObjectKey;
+
+    use super::*;
+    use crate::state::{Entry, Head, Periods, Position, Stored};
+
+    /// With a checkpoint and three batches, and the state after each.
+    fn a_journal() -> (String, Vec<String>) {
+        let mut state = State::with_history();
+        let mut text = checkpoint(&state);
+        let mut states = vec![checkpoint(&state)];
+        for number in 1..=3 {
+            let file = Stored { key: ObjectKey::CONFIG, arrived: Timestamp(number), deleted: None };
+            let head = Head { position: Some(Position { run: 1, number, chain: number }), partial: None };
+            let put = Change::Object(file.name(), Entry::without_hash(number), Periods::of_name(file));
+            let changes = [put, Change::History(Fact::Head(head))];
+            changes.iter().for_each(|change| state.apply(change));
+            text += &batch(&changes, state.version);
+            states.push(checkpoint(&state));
+        }
+        (text, states)
+    }
+
+    fn parse(text: &[u8]) -> Contents {
+        let mut parser = Parser::default();
+        let mut lines = text.split(|byte| *byte == b'\n');
+        let rest = lines.next_back().unwrap_or_default();
+        lines.for_each(|line| parser.push(line));
+        parser.finish(rest.is_empty().then_some(text.len() as u64))
+    }
+
+    #[test]
+    fn torn_batch_has_no_effect() {
+        let (text, states) = a_journal();
+        for length in states[0].len()..=text.len() {
+            let contents = parse(&text.as_bytes()[..length]);
+            assert!(states.contains(&checkpoint(&contents.state)) && !contents.has_gaps, "{length}");
+            let is_at_commit =
+                text[..length].ends_with('\n') && text[..length].lines().next_back().is_some_and(|it| it.contains("commit"));
+            assert_eq!(contents.tail.is_some(), is_at_commit, "{length}");
+        }
+    }
+
+    #[test]
+    fn invalid_line_before_the_last_batch_is_damage() {
+        let (text, _) = a_journal();
+        let last_batch = text.rfind("put ").expect("a put") - 10;
+        for offset in 0..last_batch {
+            let mut bytes = text.clone().into_bytes();
+            bytes[offset] = b'#';
+            let contents = parse(&bytes);
+            assert!(contents.has_gaps && contents.tail.is_none(), "{offset}");
+            assert!(contents.state.len() >= 2 && contents.state.head() == Head::UNKNOWN, "{offset}");
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! The two copies of a repository of which at least one has a journal. Their heads say which is behind, and a
+//! [sync](crate::sync) brings that up to date.
+
+use std::sync::Arc;
+
+use bursar_domain::Timestamp;
+use bursar_protocol::Comparison;
+use tracing::info;
+
+use super::Linked;
+use crate::{
+    ClientError,
+    state::Head,
+    store::Limits,
+    sync::{Mode, Outcome, Peer, Replica, Retention, Summary},
+};
+
+const EQUAL: Comparison = Comparison::Equal { removals_until: None };
+
+/// The other copy, as it was just found.
+pub(super) struct Journals {
+    pub(super) peer: Peer,
+    /// `None` if it has no journal yet.
+    pub(super) other: Option<Summary>,
+}
+
+impl Journals {
+    /// `None` if neither copy has a journal.
+    pub(super) async fn find(own: &Linked, looks_at_files: bool) -> Result<Option<Self>, ClientError> {
+        if !own.pairing.is_repository {
+            return Ok(None);
+        }
+        let mut peer = own.peer();
+        // First, so that an unreachable server causes no work on the disk.
+        peer.open().await?;
+        let head = own.store().head(own.copy()).await?;
+        let other = peer.compare(head.unwrap_or_default(), looks_at_files).await?;
+        Ok((head.is_some() || other.is_some()).then_some(Self { peer, other }))
+    }
+
+    /// For a source. Whether either copy has damage does not matter.
+    pub(super) async fn compare(self, own: &Linked) -> Result<Comparison, ClientError> {
+        let summary = own.change(|copy| Ok(copy.compare_files().map(|()| Summary::of(copy.state(), Head::UNKNOWN))?)).await?;
+        let is_equal = |other: Summary| other.head == summary.head && other.visible_digest == summary.visible_digest;
+        if summary.head.is_settled() && self.other.is_some_and(is_equal) {
+            own.note_equal().await
+        } else {
+            Ok(Comparison::Different)
+        }
+    }
+
+    /// For a source.
+    pub(super) async fn send(mut self, own: &Linked) -> Result<Comparison, ClientError> {
+        let other = self.other.map_or(Head::UNKNOWN, |other| other.head);
+        let horizon = own.retention().horizon;
+        let is_included = own.change(move |copy| Ok(copy.start_journal(horizon).map(|()| copy.state().includes(other))?)).await?;
+        if !is_included {
+            return Ok(Comparison::SourceLacksObjects);
+        }
+        match self.peer.have_follow().await? {
+            Comparison::Equal { .. } => own.note_equal().await,
+            comparison => Ok(comparison),
+        }
+    }
+
+    /// For a source, or a new home.
+    pub(super) async fn take_back(mut self, own: &Linked) -> Result<(), ClientError> {
+        let _transfer = own.store().begin_transfer(own.copy()).await;
+        own.replica().take_from(&mut self.peer, self.other, own.link.fence).await?;
+        info!(copy = %own.copy(), "the home has all objects of its mirror");
+        Ok(())
+    }
+}
+
+impl Linked {
+    /// A pass of the mirror.
+    pub(super) async fn follow(&self) -> Result<Comparison, ClientError> {
+        let _transfer = self.store().begin_transfer(self.copy()).await;
+        match self.replica().sync(&mut self.peer(), Mode::Follow).await? {
+            Outcome::Done => Ok(EQUAL),
+            Outcome::Deferred => Ok(Comparison::DeletionsDeferred),
+            Outcome::Diverged => {
+                // The head may not show it yet. With a new one, the source sees that it lacks something.
+                self.change(|copy| Ok(copy.settle()?)).await?;
+                Ok(Comparison::SourceLacksObjects)
+            }
+        }
+    }
+
+    pub(super) fn replica(&self) -> Replica<'static> {
+        let own = self.clone();
+        let limits = Limits::of_transfer(self.hosted.quota, self.pairing.reserve_percent);
+        let guard = Arc::new(move || own.check_may_write());
+        Replica { guard, retention: self.retention(), ..Replica::of(self.store(), self.copy(), limits) }
+    }
+
+    fn retention(&self) -> Retention {
+        let terms = self.mirrors.0.terms.of_copy(self.copy());
+        Retention {
+            horizon: terms.as_ref().map_or(Timestamp(0), |terms| terms.trash_horizon),
+            last_deletion: terms.map_or(Timestamp(0), |terms| terms.last_deletion),
+            now: self.mirrors.now(),
+            defers_deletions: self.pairing.defers_deletions,
+        }
+    }
+
+    /// A mirror with a history needs no record of removals.
+    async fn note_equal(&self) -> Result<Comparison, ClientError> {
+        self.store().record_removals(self.copy(), false).await?;
+        Ok(EQUAL)
+    }
+}

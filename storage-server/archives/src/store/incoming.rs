@@ -1,0 +1,75 @@
+//! The copy of a repository that a move is filling. It has a journal from the start, so it is changed like a complete one.
+
+use std::{io, sync::Arc};
+
+use bursar_domain::archive::CopyId;
+use bursar_protocol::ArchiveRefusal;
+
+use super::{ArchiveStore, CopyLock, LockedCopy, Shared, StoreError, inventories::Inventories};
+use crate::{
+    inventory::InventoryFile,
+    layout::{self, INCOMING, if_found, incoming_name},
+};
+
+impl ArchiveStore {
+    /// A store for the incoming copies on the same store point. It has the same locks, but its own accounts, which nothing reports.
+    pub(crate) fn incoming(&self) -> Self {
+        let Shared { blocking, entropy, open, open_duplicates, batching, jobs, locks, .. } = &*self.0;
+        Self(Arc::new(Shared {
+            entropy: Arc::clone(entropy),
+            suffix: INCOMING,
+            batching: *batching,
+            jobs: Arc::clone(jobs),
+            locks: Arc::clone(locks),
+            ..Shared::new(Arc::clone(blocking), Arc::clone(open), open_duplicates.clone())
+        }))
+    }
+
+    /// Turns the copy in the store for [`incoming`](Self::incoming) ones into a complete copy.
+    pub(crate) async fn complete_incoming(&self, copy: CopyId, incoming: Self) -> Result<(), ArchiveRefusal> {
+        incoming.in_copy(copy, |copy| Ok(copy.update_own_file()?)).await?;
+        self.locked(copy, move |lock| {
+            lock.rename_incoming()?;
+            let (account, state) = incoming.account(|accounts| accounts.take(copy));
+            let Some(mut account) = account else { return Ok(()) };
+            let duplicate = &mut account.writer.tails[1];
+            let is_renamed = Inventories::of(&lock.store, copy, None).rename_duplicate_from(&incoming_name(copy)).is_ok();
+            *duplicate = duplicate.filter(|_| is_renamed).map(|tail| tail.renamed());
+            let _evicted_states = lock.store.account(|accounts| {
+                accounts.remove(copy);
+                accounts.add(copy, account);
+                state.map(|state| accounts.states.put(copy, state))
+            });
+            Ok(())
+        })
+        .await
+    }
+}
+
+impl CopyLock {
+    pub(crate) fn rename_incoming(&self) -> Result<(), StoreError> {
+        let root = self.store.root()?;
+        let incoming = incoming_name(self.id);
+        let complete = self.id.to_string();
+        bursar_net::point!("archive.copy.complete");
+        root.rename_new(&incoming, &complete)?;
+        bursar_net::point!("archive.copy.renamed");
+        Ok(layout::sync_rename(&*root, &incoming, &complete)?)
+    }
+
+    /// `None` if there is no incoming copy.
+    pub(crate) fn incoming_has_journal(&self) -> Result<Option<bool>, StoreError> {
+        let Some(folder) = if_found(self.store.root()?.open(&incoming_name(self.id)))? else { return Ok(None) };
+        Ok(Some(InventoryFile::has_journal(&*folder)?))
+    }
+}
+
+impl LockedCopy<'_> {
+    /// Fails unless the journal in the directory has all changes.
+    fn update_own_file(&mut self) -> io::Result<()> {
+        if self.writer.tails[0].is_none() {
+            self.audit()?;
+        }
+        self.writer.tails[0].map(drop).ok_or_else(|| io::Error::other("cannot write the journal of the new copy"))
+    }
+}

@@ -1,0 +1,404 @@
+//! Brings one copy of a repository up to date with another. It is the only way in which objects travel between two journals.
+//!
+//! ```text
+//! peer ── offer: what has changed ──> plan ──> fetch and show: packs, indexes, snapshots ──> one batch: hide, take the head
+//! ```
+//!
+//! | use | the own copy | [`Mode`] |
+//! |---|---|---|
+//! | pass of a mirror | is behind | `Follow` |
+//! | rebuild; a home that has returned in an older state | is behind | `CatchUp` |
+//! | move | is behind, or empty | `Replace` |
+//! | merge of a former home | has diverged | `Join` |
+//! | repair | lacks files, but no records | none: it only fetches |
+//!
+//! Until its last batch, a sync only adds, in the order of restic. So a valid repository stays one wherever it is interrupted.
+
+mod fetch;
+mod messages;
+mod offer;
+mod peer;
+mod plan;
+mod repair;
+mod serving;
+
+use std::sync::Arc;
+
+use bursar_domain::{
+    Hash, Timestamp,
+    archive::{CopyId, Generation},
+};
+use bursar_macros::boxed;
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, OBJECTS_MAX, ObjectKind};
+use tracing::{info, warn};
+
+use crate::{
+    ArchiveStore, ClientError,
+    repository::STALE_AFTER_MS,
+    state::{Fact, Head, History, State},
+    store::{Edit, Limits, LockedCopy, StoreError},
+};
+pub(crate) use messages::{Operation, Request, Subject, Summary};
+use offer::Offer;
+pub(crate) use peer::{Connection, Peer, Reach};
+use plan::{Plan, Planner};
+pub(crate) use serving::Served;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mode {
+    /// Shows what the peer shows, and keeps the own trash.
+    Follow,
+    /// Like `Follow`, for a home. It gives up no object because the peer has.
+    CatchUp,
+    /// Becomes equal to the peer, whatever it was before.
+    Replace,
+    /// For each time, shows what either copy has shown. A snapshot can need packs that the other copy has pruned.
+    Join,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    Done,
+    /// The copy has all objects of the peer, but must not hide any yet.
+    Deferred,
+    /// The copy has changes that the peer lacks, so it cannot follow.
+    Diverged,
+}
+
+pub(crate) enum SyncError {
+    Own(ArchiveRefusal),
+    Peer(ClientError),
+}
+
+impl From<ArchiveRefusal> for SyncError {
+    fn from(refusal: ArchiveRefusal) -> Self {
+        Self::Own(refusal)
+    }
+}
+
+impl From<ClientError> for SyncError {
+    fn from(error: ClientError) -> Self {
+        Self::Peer(error)
+    }
+}
+
+impl From<SyncError> for ClientError {
+    fn from(error: SyncError) -> Self {
+        match error {
+            SyncError::Own(refusal) => refusal.into(),
+            SyncError::Peer(error) => error,
+        }
+    }
+}
+
+/// When the own copy may hide and expire objects.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Retention {
+    /// What was deleted up to this time is not fetched.
+    pub(crate) horizon: Timestamp,
+    /// See [`Terms::last_deletion`](bursar_domain::repository::Terms::last_deletion).
+    pub(crate) last_deletion: Timestamp,
+    /// For the age of locks.
+    pub(crate) now: Timestamp,
+    pub(crate) defers_deletions: bool,
+}
+
+type Guard = Arc<dyn Fn() -> Result<(), ArchiveRefusal> + Send + Sync>;
+
+/// The copy that a sync changes. Its caller must have [begun the transfer](ArchiveStore::begin_transfer).
+pub(crate) struct Replica<'r> {
+    pub(crate) store: ArchiveStore,
+    /// The store that counts the room. That of an [incoming](ArchiveStore::incoming) copy does not.
+    pub(crate) room: ArchiveStore,
+    pub(crate) copy: CopyId,
+    pub(crate) limits: Limits,
+    pub(crate) retention: Retention,
+    /// Whether it also takes the locks of the peer, because their clients continue here.
+    pub(crate) takes_locks: bool,
+    /// Runs with the lock of the copy, before each change.
+    pub(crate) guard: Guard,
+    /// Runs after each write.
+    pub(crate) progress: &'r (dyn Fn() + Send + Sync),
+}
+
+/// A plan, and what the copy was when it was made.
+pub(crate) struct Pass {
+    plan: Plan,
+    watch: Watch,
+    /// That of the peer.
+    summary: Summary,
+    is_whole: bool,
+}
+
+/// Notices the changes that clients and operators make during a pass.
+#[derive(Clone, Copy)]
+struct Watch {
+    mode: Mode,
+    head: Head,
+    last_rollback: Option<Timestamp>,
+    has_other_changes: bool,
+}
+
+/// Keeps prunes from deleting while it exists.
+pub(crate) struct Merging {
+    store: ArchiveStore,
+    copy: CopyId,
+}
+
+impl Merging {
+    pub(crate) async fn begin(store: &ArchiveStore, copy: CopyId, fence: Generation) -> Result<Self, ArchiveRefusal> {
+        store.set_merging(copy, true);
+        let merging = Self { store: store.clone(), copy };
+        store.note_merge(copy, fence).await.map(|()| merging)
+    }
+}
+
+impl Drop for Merging {
+    fn drop(&mut self) {
+        self.store.set_merging(self.copy, false);
+    }
+}
+
+fn changed() -> ArchiveRefusal {
+    Code::ServerBusy.because("the repository has changed during the pass")
+}
+
+fn last_rollback(state: &State) -> Option<Timestamp> {
+    Some(state.history()?.rollbacks.last()?.at)
+}
+
+impl Pass {
+    /// The bytes that it fetches.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.plan.bytes()
+    }
+}
+
+impl Watch {
+    /// Only a join tolerates new objects.
+    fn check(&mut self, state: &State) -> Result<(), ArchiveRefusal> {
+        self.has_other_changes |= state.head() != self.head;
+        if last_rollback(state) != self.last_rollback || (self.has_other_changes && self.mode != Mode::Join) {
+            return Err(changed());
+        }
+        Ok(())
+    }
+}
+
+impl Replica<'_> {
+    pub(crate) fn of(store: &ArchiveStore, copy: CopyId, limits: Limits) -> Self {
+        Self {
+            store: store.clone(),
+            room: store.clone(),
+            copy,
+            limits,
+            retention: Retention::default(),
+            takes_locks: false,
+            guard: Arc::new(|| Ok(())),
+            progress: &|| {},
+        }
+    }
+
+    /// Makes a pass. If the changes since the own position do not lead to the digest of the peer, it takes its whole state.
+    #[boxed]
+    pub(crate) async fn sync(&self, peer: &mut Peer, mode: Mode) -> Result<Outcome, SyncError> {
+        for wants_whole in [mode == Mode::Join, true] {
+            let Some(pass) = self.prepare(peer, mode, wants_whole).await? else { return Ok(Outcome::Diverged) };
+            let Pass { summary, is_whole, .. } = pass;
+            let outcome = self.apply(peer, pass).await?;
+            if outcome != Outcome::Done || mode == Mode::Join || self.has_digest_of(summary, mode).await? {
+                return Ok(outcome);
+            }
+            if is_whole {
+                break;
+            }
+        }
+        Err(changed().into())
+    }
+
+    /// A home takes all that another copy has and it lacks.
+    ///
+    /// `other` is the result of [`Peer::compare`].
+    #[boxed]
+    pub(crate) async fn take_from(&self, peer: &mut Peer, other: Option<Summary>, fence: Generation) -> Result<(), SyncError> {
+        let head = other.map_or(Head::UNKNOWN, |other| other.head);
+        let is_included = self.change(move |copy| Ok(copy.state().includes(head))).await?;
+        if is_included && (head != Head::UNKNOWN || self.knows_all_objects_of(peer).await?) {
+            return Ok(());
+        }
+        let _merging = Merging::begin(&self.store, self.copy, fence).await?;
+        let is_behind = other.is_none_or(|other| other.includes_caller);
+        if !is_behind || self.sync(peer, Mode::CatchUp).await? != Outcome::Done {
+            warn!(copy = %self.copy, "another copy of the repository has diverged, joining the two");
+            self.sync(peer, Mode::Join).await?;
+        }
+        // Last, because the new objects can include locks.
+        Ok(self.store.note_merge(self.copy, fence).await?)
+    }
+
+    /// Without a history, only the objects can tell whether the peer is an ancestor.
+    async fn knows_all_objects_of(&self, peer: &mut Peer) -> Result<bool, SyncError> {
+        let offer = self.offer(peer, true).await?;
+        Ok(self.store.in_copy(self.copy, move |copy| Ok(plan::knows_all_objects(copy.state(), &offer.state))).await?)
+    }
+
+    async fn offer(&self, peer: &mut Peer, wants_whole: bool) -> Result<Offer, SyncError> {
+        let caller = self.change(|copy| Ok(copy.state().head())).await?;
+        let encoded = peer.offer(Operation::Changes { caller, wants_whole }).await?;
+        Ok(self.store.run(move |_| Ok(Offer::parse(&encoded))).await??)
+    }
+
+    /// `None` if the copy has [diverged](Outcome::Diverged).
+    pub(crate) async fn prepare(&self, peer: &mut Peer, mode: Mode, wants_whole: bool) -> Result<Option<Pass>, SyncError> {
+        let head = self.change(|copy| Ok(copy.state().head())).await?;
+        let offer = self.offer(peer, wants_whole).await?;
+        let Offer { summary, is_whole, .. } = offer;
+        if !summary.includes_caller && matches!(mode, Mode::Follow | Mode::CatchUp) {
+            return Ok(None);
+        }
+        let offer = self.verify_given_up(offer).await?;
+        let retention = self.retention;
+        let takes_locks = self.takes_locks;
+        let plan = move |copy: &mut LockedCopy<'_>| {
+            let own = copy.state();
+            let mut watch = Watch { mode, head, last_rollback: last_rollback(own), has_other_changes: false };
+            watch.check(own)?;
+            watch = Watch { head: own.head(), has_other_changes: false, ..watch };
+            let is_locked = retention.is_locked(own);
+            let planner = Planner { own, damaged: &copy.damaged_names(), offer: &offer, mode, retention, takes_locks, is_locked };
+            Ok(planner.plan()?.map(|plan| Pass { plan, watch, summary, is_whole }))
+        };
+        Ok(self.change(plan).await?)
+    }
+
+    /// An object that the peer has given up stays in the own trash only if it is intact.
+    async fn verify_given_up(&self, offer: Offer) -> Result<Offer, ArchiveRefusal> {
+        let uploads = Vec::from_iter(offer.history().given_up.iter().copied());
+        if !uploads.is_empty() {
+            let find = move |copy: &mut LockedCopy<'_>| {
+                let new = uploads.into_iter().filter(|upload| !copy.state().has_given_up(*upload));
+                Ok(new.filter_map(|upload| Some(copy.catalogue().counterpart(upload)?.name())).collect())
+            };
+            self.store.find_damaged(self.copy, self.store.in_copy(self.copy, find).await?).await?;
+        }
+        Ok(offer)
+    }
+
+    #[boxed]
+    pub(crate) async fn apply(&self, peer: &mut Peer, pass: Pass) -> Result<Outcome, SyncError> {
+        let Pass { mut plan, mut watch, summary, is_whole } = pass;
+        if is_whole || watch.head.partial.is_some() {
+            self.remove_useless_parts(&plan).await?;
+        }
+        let new_objects = plan.new_objects();
+        let partial = Head { partial: summary.head.position, ..watch.head };
+        let begin = move |copy: &mut LockedCopy<'_>| {
+            if new_objects > 0 && (copy.state().len() + new_objects) as u64 > OBJECTS_MAX && watch.mode == Mode::Follow {
+                let detail = format!("{} would have more than {OBJECTS_MAX} objects, including its trash", copy.id);
+                return Err(Code::TooManyObjects.because(detail).into());
+            }
+            // Before the first file, so that no audit takes that for the put of a client.
+            Ok(if watch.mode == Mode::Join || partial == watch.head { Vec::new() } else { vec![Edit::fact(Fact::Head(partial))] })
+        };
+        if plan.has_additions() {
+            self.commit(&mut watch, begin).await?;
+        }
+        for stage in std::mem::take(&mut plan.additions) {
+            self.add(peer, &mut watch, stage).await?;
+        }
+        let retention = self.retention;
+        let outcome = self.change(move |copy| finish(copy, plan, watch, retention)).await?;
+        self.store.note_usage(self.copy);
+        Ok(outcome)
+    }
+
+    async fn has_digest_of(&self, peer: Summary, mode: Mode) -> Result<bool, ArchiveRefusal> {
+        let digest: fn(&Summary) -> Hash = if mode == Mode::Replace { |it| it.whole_digest } else { |it| it.visible_digest };
+        let own = self.store.in_copy(self.copy, |copy| Ok(Summary::of(copy.state(), Head::UNKNOWN))).await?;
+        // A client can have written since.
+        Ok(digest(&own) == digest(&peer) || (mode == Mode::CatchUp && own.head != peer.head))
+    }
+
+    /// Runs a job with the lock and the journal of the copy, if that may still be changed.
+    async fn change<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut LockedCopy<'_>) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, ArchiveRefusal> {
+        let guard = Arc::clone(&self.guard);
+        let horizon = self.retention.horizon;
+        self.store
+            .in_copy(self.copy, move |copy| {
+                guard()?;
+                copy.start_journal(horizon)?;
+                work(copy)
+            })
+            .await
+    }
+
+    /// Commits a step of a pass. Those of a join are changes of the own copy, which its mirror follows.
+    async fn commit(
+        &self,
+        watch: &mut Watch,
+        edits: impl FnOnce(&mut LockedCopy<'_>) -> Result<Vec<Edit>, StoreError> + Send + 'static,
+    ) -> Result<(), ArchiveRefusal> {
+        let mut next = *watch;
+        let commit = move |copy: &mut LockedCopy<'_>| {
+            next.check(copy.state())?;
+            let mut edits = edits(copy)?;
+            if next.mode == Mode::Join && !edits.is_empty() {
+                edits.push(Edit::Advance);
+            }
+            copy.commit(edits)?;
+            Ok(Watch { head: copy.state().head(), ..next })
+        };
+        *watch = self.change(commit).await?;
+        Ok(())
+    }
+}
+
+impl Retention {
+    /// A client that holds a lock relies on the objects that it has listed.
+    fn is_locked(self, state: &State) -> bool {
+        state.catalogue().of_kind(ObjectKind::Locks).any(|lock| self.now.since_ms(lock.arrived()) < STALE_AFTER_MS)
+    }
+}
+
+/// Hides what the peer has deleted, and takes its history.
+fn finish(copy: &mut LockedCopy<'_>, plan: Plan, mut watch: Watch, retention: Retention) -> Result<Outcome, StoreError> {
+    watch.check(copy.state())?;
+    let Plan { endings, removals, losses, history, hides_objects, damaged_at_peer, .. } = plan;
+    if hides_objects && watch.mode != Mode::Replace {
+        let is_locked = retention.is_locked(copy.state());
+        if watch.mode == Mode::Join && (is_locked || watch.has_other_changes) {
+            return Err(changed().into());
+        }
+        // While both copies lack an object, the packs that the peer has deleted may have the only intact copy of its data.
+        let mut damaged = copy.damaged_names().into_iter().filter_map(|name| copy.catalogue().named(&name));
+        let lacks_objects = damaged.any(|object| object.is_visible(None) && damaged_at_peer.contains(&object.file.upload()));
+        if is_locked || retention.defers_deletions || (lacks_objects && watch.mode == Mode::Follow) {
+            return Ok(Outcome::Deferred);
+        }
+    }
+    for names in removals.chunks(copy.store.batching().objects) {
+        copy.remove(names.to_vec())?;
+    }
+    if !losses.is_empty() {
+        info!(copy = %copy.id, objects = losses.len(), "dropping damaged objects whose loss was accepted for the other copy");
+        copy.give_up(losses)?;
+    }
+    let mut edits = Vec::new();
+    for (file, periods) in endings {
+        edits.extend(copy.catalogue().get(file).map(|object| Edit::periods(object, periods)));
+    }
+    edits.extend(history.into_iter().map(Edit::Note));
+    if watch.mode == Mode::Join {
+        let has_come_back =
+            |fact: &Fact| matches!(fact, Fact::GivenUp(upload) if copy.catalogue().counterpart(*upload).is_some());
+        let own = copy.state().history().into_iter().flat_map(History::facts).filter(|fact| !has_come_back(fact));
+        edits.extend(own.map(Edit::fact).chain([Edit::Advance]));
+        copy.end_run();
+    }
+    copy.commit(edits)?;
+    bursar_net::point!("mirror.objects.deleted");
+    Ok(Outcome::Done)
+}

@@ -1,0 +1,194 @@
+//! Reads objects of the peer into parts, and turns those into objects.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectInfo, ObjectName};
+
+use super::{
+    Mode, Peer, Replica, SyncError, Watch, changed,
+    messages::Verdict,
+    plan::{NewObject, Plan, Stage},
+};
+use crate::{
+    ClientError,
+    channel::malformed,
+    copy::{BATCH_BYTES, Batch, Rejected, open_part},
+    layout::{PART, file_name, if_found, object_names},
+    object::Checksum,
+    state::Stored,
+    store::{CopyLock, Edit, Limits, LockedCopy, NewFile, Reservation},
+};
+
+/// How often an object is requested that the peer has intact.
+const ATTEMPTS_MAX: usize = 3;
+
+/// The objects that are in complete and synced parts.
+pub(super) struct Received {
+    pub(super) objects: Vec<ObjectInfo>,
+    /// Their room, until an account has them.
+    pub(super) reservation: Reservation,
+}
+
+impl Replica<'_> {
+    pub(super) async fn add(&self, peer: &mut Peer, watch: &mut Watch, stage: Stage) -> Result<(), SyncError> {
+        let Stage { extensions, fetches, mut lost } = stage;
+        let mut fetches = fetches.into_iter();
+        while let Some(page) = self.next_page(&mut fetches, |object| object.entry.size) {
+            lost.extend(self.fetch(peer, watch, page).await?);
+        }
+        if extensions.is_empty() && lost.is_empty() {
+            return Ok(());
+        }
+        let is_join = watch.mode == Mode::Join;
+        let record = move |copy: &mut LockedCopy<'_>| {
+            // An object whose loss was accepted comes back only if it is intact.
+            lost.retain(|new| !is_join || !Stored::parse(&new.name).is_some_and(|file| copy.state().has_given_up(file)));
+            let mut edits = Vec::from_iter(lost.into_iter().map(|new| Edit::Expect(new.name, new.entry, new.periods)));
+            for (file, periods) in extensions {
+                // It can have expired since the plan.
+                let object = copy.catalogue().get(file).ok_or_else(changed)?;
+                edits.push(Edit::periods(object, object.periods.union(&periods)));
+            }
+            Ok(edits)
+        };
+        Ok(self.commit(watch, record).await?)
+    }
+
+    /// The objects that are synced together.
+    pub(super) fn next_page<T>(&self, objects: &mut impl Iterator<Item = T>, size: impl Fn(&T) -> u64) -> Option<Vec<T>> {
+        let mut page = Vec::new();
+        let mut bytes = 0;
+        while page.len() < self.store.batching().objects
+            && bytes < BATCH_BYTES
+            && let Some(object) = objects.next()
+        {
+            bytes += size(&object);
+            page.push(object);
+        }
+        (!page.is_empty()).then_some(page)
+    }
+
+    /// Returns the objects that have turned out to be damaged at the peer.
+    async fn fetch(&self, peer: &mut Peer, watch: &mut Watch, page: Vec<NewObject>) -> Result<Vec<NewObject>, SyncError> {
+        let mut wanted: BTreeMap<_, _> = page.into_iter().map(|object| (object.name.clone(), object)).collect();
+        let mut lost = Vec::new();
+        for _ in 0..ATTEMPTS_MAX {
+            let request = wanted.values().filter_map(NewObject::info).collect();
+            let Received { objects, reservation } = self.receive(peer, request, self.limits).await?;
+            let mut edits = Vec::new();
+            for object in objects {
+                let periods = wanted.remove(&object.name).and_then(|new| new.periods);
+                edits.push(Edit::Put(NewFile { file: file_name(PART, &object.name), object, periods }));
+            }
+            self.commit(watch, move |_| Ok(edits)).await?;
+            drop(reservation);
+            bursar_net::point!("mirror.objects.installed");
+            self.store.note_usage(self.copy);
+
+            for (name, verdict) in peer.verify(wanted.keys().cloned().collect()).await? {
+                match verdict {
+                    Verdict::Intact => {}
+                    Verdict::Damaged => lost.extend(wanted.remove(&name)),
+                    // The objects of the next stage can need it.
+                    Verdict::Absent => return Err(ClientError::from(changed()).into()),
+                }
+            }
+            if wanted.is_empty() {
+                return Ok(lost);
+            }
+        }
+        let name = wanted.keys().next().expect("the loop has not ended early");
+        let detail = format!("object {name} arrived damaged, but the other copy has it intact");
+        Err(ClientError::from(Code::HashMismatch.because(detail)).into())
+    }
+
+    /// Reads objects up to the first damaged one. The peer leaves out those that it does not have.
+    pub(super) async fn receive(&self, peer: &mut Peer, objects: Vec<ObjectInfo>, limits: Limits) -> Result<Received, SyncError> {
+        let wanted = self.resume(objects).await?;
+        let request = wanted.iter().map(|checksum| (checksum.info.clone(), checksum.bytes())).collect();
+        let mut batch = self.begin_batch(wanted, limits).await?;
+        let mut download = peer.read(request, self.store.batching().bytes).await?;
+        let mut chunk = download.next().await;
+        let error = loop {
+            let pieces = match chunk {
+                Ok(Some(pieces)) => pieces,
+                Ok(None) => break None,
+                Err(error) => break Some(error).filter(|error| error.code() != Some(Code::ObjectDamaged)),
+            };
+            let write = self.store.locked(self.copy, move |lock| Ok((batch.write(lock, pieces)?, batch)));
+            let written;
+            (written, chunk) = tokio::join!(biased; write, download.next());
+            let accepted;
+            (accepted, batch) = written?;
+            (self.progress)();
+            match accepted {
+                Ok(()) => {}
+                Err(Rejected::Mismatch(_)) => break None,
+                Err(Rejected::Unexpected) => break Some(malformed("data that was not requested").into()),
+            }
+        };
+        if let Some(error) = error {
+            return Err(error.into());
+        }
+        let (parts, reservation) = self.store.locked(self.copy, move |lock| Ok(batch.split_off(lock.folder()?))).await?;
+        let objects = parts.objects().cloned().collect();
+        self.store.run(move |_| Ok(parts.sync_or_remove()?)).await?;
+        bursar_net::point!("mirror.objects.synced");
+        Ok(Received { objects, reservation })
+    }
+
+    /// Hashes the beginnings that an earlier attempt has left, and removes those that are of no use.
+    async fn resume(&self, objects: Vec<ObjectInfo>) -> Result<Vec<Checksum>, ArchiveRefusal> {
+        let find = move |lock: &mut CopyLock| {
+            let folder = lock.folder()?;
+            let has_part = |object: &ObjectInfo| !matches!(if_found(folder.open_file(&file_name(PART, &object.name))), Ok(None));
+            Ok(objects.into_iter().partition::<Vec<_>, _>(has_part))
+        };
+        let (begun, new) = self.store.locked(self.copy, find).await?;
+        let mut wanted = Vec::new();
+        for object in begun {
+            let name = object.name.clone();
+            let part = self.store.locked(self.copy, move |lock| Ok(open_part(&*lock.folder()?, &name))).await?;
+            let checksum = self.store.hash_part(part.filter(|reader| reader.info == object)).await?;
+            if checksum.is_none() {
+                self.remove_parts(vec![object.name.clone()]).await?;
+            }
+            wanted.push(checksum.unwrap_or_else(|| Checksum::new(object)));
+        }
+        wanted.extend(new.into_iter().map(Checksum::new));
+        Ok(wanted)
+    }
+
+    async fn begin_batch(&self, wanted: Vec<Checksum>, limits: Limits) -> Result<Batch, ArchiveRefusal> {
+        self.room.prepare_for(limits.quota).await?;
+        let room = self.room.clone();
+        let bytes = wanted.iter().map(Checksum::remaining).fold(0, u64::saturating_add);
+        let begin = move |lock: &mut CopyLock| {
+            let folder = lock.folder()?;
+            let mut reservation = Reservation::new(&room, bytes, limits, folder.space()?)?;
+            // An incoming copy has counted them already.
+            if room.account(|accounts| accounts.incoming(lock.id)).is_none() {
+                reservation.add_written(wanted.iter().map(Checksum::bytes).sum(), limits.quota)?;
+            }
+            Ok(Batch::new(folder, reservation, wanted))
+        };
+        self.store.locked(self.copy, begin).await
+    }
+
+    pub(super) async fn remove_useless_parts(&self, plan: &Plan) -> Result<(), ArchiveRefusal> {
+        let names = self.store.locked(self.copy, |lock| Ok(object_names(&*lock.folder()?, PART)?)).await?;
+        let mut useless = BTreeSet::from_iter(names);
+        for object in plan.fetches() {
+            useless.remove(&object.name);
+        }
+        if useless.is_empty() { Ok(()) } else { self.remove_parts(useless.into_iter().collect()).await }
+    }
+
+    async fn remove_parts(&self, names: Vec<ObjectName>) -> Result<(), ArchiveRefusal> {
+        let remove = move |lock: &mut CopyLock| {
+            let folder = lock.folder()?;
+            Ok(names.iter().try_for_each(|name| if_found(folder.remove(&file_name(PART, name))).map(drop))?)
+        };
+        self.store.locked(self.copy, remove).await
+    }
+}

@@ -1,0 +1,132 @@
+//! What one copy tells another about its objects: lines of its [journal](crate::journal), followed by two kinds of its own.
+//!
+//! ```text
+//! damaged NAME
+//! offer <includes caller> <visible digest> <whole digest>
+//! ```
+//!
+//! A whole offer has the line `history`. Any other has only the objects that have changed, and `delete` for those that are gone.
+
+use std::collections::BTreeSet;
+
+use bursar_protocol::{ObjectKey, ObjectName};
+
+use super::Summary;
+use crate::{
+    ClientError,
+    channel::malformed,
+    record::{fact_of, line},
+    state::{Change, Fact, Head, History, Object, State, Stored},
+};
+
+pub(super) struct Offer {
+    pub(super) summary: Summary,
+    pub(super) is_whole: bool,
+    pub(super) state: State,
+    /// The uploads that have left the peer, unless the offer is whole.
+    pub(super) gone: Vec<Stored>,
+    /// All damaged objects of the peer.
+    pub(super) damaged: BTreeSet<ObjectName>,
+}
+
+/// The state of the copy that makes an offer.
+pub(super) struct Holdings<'h> {
+    pub(super) state: &'h State,
+    pub(super) damaged: BTreeSet<ObjectName>,
+}
+
+fn change_of(object: Object<'_>) -> Change {
+    Change::Object(object.name(), object.entry, object.periods.clone())
+}
+
+impl Holdings<'_> {
+    pub(super) fn changes(&self, caller: Head, wants_whole: bool) -> Vec<u8> {
+        let state = self.state;
+        let position = caller.position.filter(|_| !wants_whole);
+        let recent = position.and_then(|position| state.history()?.changed_since(position));
+        let mut text = String::new();
+        let mut add = |change: Change| text.push_str(&change.line());
+        if let Some((position, uploads)) = position.zip(recent) {
+            for upload in uploads {
+                add(state.catalogue().counterpart(upload).map_or_else(|| Change::Delete(upload.name()), change_of));
+                if state.has_given_up(upload) {
+                    add(Change::History(Fact::GivenUp(upload)));
+                }
+            }
+            state
+                .history()
+                .iter()
+                .flat_map(|history| history.facts_after(position.number))
+                .map(Change::History)
+                .for_each(&mut add);
+        } else {
+            state.catalogue().all().filter(|object| object.is_shared()).map(change_of).for_each(&mut add);
+            add(Change::History(Fact::Reset));
+            state.history().into_iter().flat_map(History::facts).map(Change::History).for_each(&mut add);
+        }
+        state.removals_as_changes().for_each(&mut add);
+        self.finish(text, caller)
+    }
+
+    /// Spare files are included, because they can repair an object.
+    pub(super) fn with_keys(&self, keys: &[ObjectKey]) -> Vec<u8> {
+        let objects = keys.iter().flat_map(|key| self.state.catalogue().with_key(*key)).filter(|object| !object.file.is_lock());
+        let given_up = self.state.history().into_iter().flat_map(|history| &history.given_up);
+        let facts = given_up.filter(|upload| keys.contains(&upload.key)).map(|upload| Change::History(Fact::GivenUp(*upload)));
+        self.finish(objects.map(change_of).chain(facts).map(|change| change.line()).collect(), Head::UNKNOWN)
+    }
+
+    fn finish(&self, mut text: String, caller: Head) -> Vec<u8> {
+        let state = self.state;
+        let locals = state.local_objects().map(|(name, entry)| Change::Put(name, entry));
+        let ends = [Change::Latest(state.catalogue().latest), Change::History(Fact::Head(state.head()))];
+        text.extend(locals.chain(ends).map(|change| change.line()));
+        text.extend(self.damaged.iter().map(|name| line(&format!("damaged {name}"))));
+        let Summary { includes_caller, visible_digest, whole_digest, .. } = Summary::of(state, caller);
+        (text + &line(&format!("offer {includes_caller} {visible_digest} {whole_digest}"))).into_bytes()
+    }
+}
+
+impl Offer {
+    pub(super) fn parse(text: &[u8]) -> Result<Self, ClientError> {
+        Self::try_parse(text).ok_or_else(|| malformed("expected an offer of objects").into())
+    }
+
+    fn try_parse(text: &[u8]) -> Option<Self> {
+        let mut facts = text.strip_suffix(b"\n")?.split(|byte| *byte == b'\n').map(fact_of);
+        let ["offer", includes_caller, visible_digest, whole_digest] = facts.next_back()??.split(' ').collect::<Vec<_>>()[..]
+        else {
+            return None;
+        };
+        let summary = Summary {
+            head: Head::UNKNOWN,
+            includes_caller: includes_caller.parse().ok()?,
+            visible_digest: visible_digest.parse().ok()?,
+            whole_digest: whole_digest.parse().ok()?,
+        };
+        let mut offer =
+            Self { summary, is_whole: false, state: State::with_history(), gone: Vec::new(), damaged: BTreeSet::new() };
+        for fact in facts {
+            offer.push(fact?)?;
+        }
+        offer.summary.head = offer.state.head();
+        Some(offer)
+    }
+
+    fn push(&mut self, fact: &str) -> Option<()> {
+        if let Some(name) = fact.strip_prefix("damaged ") {
+            self.damaged.insert(name.parse().ok()?);
+            return Some(());
+        }
+        match Change::parse(fact)? {
+            Change::Delete(name) => self.gone.push(Stored::parse(&name)?),
+            Change::History(Fact::Reset) => self.is_whole = true,
+            change => self.state.apply(&change),
+        }
+        Some(())
+    }
+
+    pub(super) fn history(&self) -> &History {
+        self.state.history().expect("it was parsed with one")
+    }
+}

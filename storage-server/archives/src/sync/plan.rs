@@ -1,0 +1,274 @@
+//! Compares an offer with the own state, and plans the changes to that. It accesses no disk.
+//!
+//! Each object gets the periods that it must have in the end. It first gets them in addition to its own, which only makes more
+//! visible. What remains to be done are its *endings*.
+
+use std::collections::BTreeSet;
+
+use bursar_domain::Timestamp;
+use bursar_protocol::{ArchiveRefusal, ObjectInfo, ObjectKind, ObjectName};
+
+use super::{Mode, Retention, offer::Offer};
+use crate::{
+    merge::check_same_repository,
+    state::{Change, Entry, Fact, Head, Object, Periods, Rollback, State, Stored, removal},
+};
+
+/// restic stores packs, then indexes, then snapshots. Locks come last.
+const KINDS: [ObjectKind; 6] =
+    [ObjectKind::Keys, ObjectKind::Config, ObjectKind::Data, ObjectKind::Index, ObjectKind::Snapshots, ObjectKind::Locks];
+
+/// Additions that do not depend on each other.
+#[derive(Default)]
+pub(super) struct Stage {
+    /// The own objects that get further periods, as after a rollback.
+    pub(super) extensions: Vec<(Stored, Periods)>,
+    pub(super) fetches: Vec<NewObject>,
+    /// The objects that the peer has damaged. They become damage of the own copy, so that their loss is noticed after a promotion.
+    pub(super) lost: Vec<NewObject>,
+}
+
+#[derive(Clone)]
+pub(super) struct NewObject {
+    pub(super) name: ObjectName,
+    pub(super) entry: Entry,
+    /// `None` for a lock.
+    pub(super) periods: Option<Periods>,
+}
+
+#[derive(Default)]
+pub(super) struct Plan {
+    /// One for each of [`KINDS`].
+    pub(super) additions: [Stage; KINDS.len()],
+    pub(super) endings: Vec<(Stored, Periods)>,
+    /// Whether an ending takes a visible object.
+    pub(super) hides_objects: bool,
+    /// The objects of an incoming copy that its source no longer has.
+    pub(super) removals: Vec<ObjectName>,
+    /// The damaged objects whose loss was accepted for the peer.
+    pub(super) losses: Vec<ObjectName>,
+    pub(super) history: Vec<Change>,
+    pub(super) damaged_at_peer: BTreeSet<Stored>,
+}
+
+pub(super) struct Planner<'p> {
+    pub(super) own: &'p State,
+    pub(super) damaged: &'p BTreeSet<ObjectName>,
+    pub(super) offer: &'p Offer,
+    pub(super) mode: Mode,
+    pub(super) retention: Retention,
+    pub(super) takes_locks: bool,
+    pub(super) is_locked: bool,
+}
+
+impl NewObject {
+    /// `None` if its hash is unknown.
+    pub(super) fn info(&self) -> Option<ObjectInfo> {
+        Some(ObjectInfo { name: self.name.clone(), size: self.entry.size, hash: self.entry.hash? })
+    }
+}
+
+impl Plan {
+    pub(super) fn fetches(&self) -> impl Iterator<Item = &NewObject> {
+        self.additions.iter().flat_map(|stage| &stage.fetches)
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.fetches().fold(0, |sum: u64, object| sum.saturating_add(object.entry.size))
+    }
+
+    pub(super) fn new_objects(&self) -> usize {
+        self.additions.iter().map(|stage| stage.fetches.len() + stage.lost.len()).sum()
+    }
+
+    pub(super) fn has_additions(&self) -> bool {
+        self.new_objects() > 0 || self.additions.iter().any(|stage| !stage.extensions.is_empty())
+    }
+
+    fn stage(&mut self, kind: ObjectKind) -> &mut Stage {
+        &mut self.additions[KINDS.iter().position(|known| *known == kind).expect("all kinds have a stage")]
+    }
+}
+
+/// Whether `own` has, or has had, each object of `other`.
+pub(super) fn knows_all_objects(own: &State, other: &State) -> bool {
+    shared(other).all(|object| {
+        own.catalogue().counterpart(object.file).is_some() || object.is_expired(own.horizon()) || has_removed(own, object)
+    })
+}
+
+/// Whether a copy recorded the deletion of an object for a mirror that had no journal yet.
+fn has_removed(state: &State, object: Object<'_>) -> bool {
+    let removals = state.removals.as_ref().zip(object.entry.hash);
+    removals.is_some_and(|(removals, hash)| removals.contains_key(&removal(&object.file.upload().name(), hash)))
+}
+
+fn shared(state: &State) -> impl Iterator<Item = Object<'_>> {
+    state.catalogue().all().filter(|object| object.is_shared())
+}
+
+fn configurations(state: &State) -> Vec<ObjectInfo> {
+    let configurations = state.catalogue().of_kind(ObjectKind::Config);
+    configurations.filter_map(|it| Some(ObjectInfo { name: it.name(), size: it.entry.size, hash: it.entry.hash? })).collect()
+}
+
+/// The rollbacks that a join must apply to `state`: the first that only `other` has made, and all later ones.
+///
+/// Otherwise the join would undo them. But a backup that `state` has taken since can need any of its objects, and must not be lost.
+fn missed_rollbacks(state: &State, other: &State) -> Vec<Rollback> {
+    let Some((own, of_other)) = state.history().zip(other.history()) else { return Vec::new() };
+    let Some(first) = of_other.rollbacks.difference(&own.rollbacks).next() else { return Vec::new() };
+    let rollbacks = Vec::from_iter(own.rollbacks.union(&of_other.rollbacks).filter(|rollback| *rollback >= first).copied());
+    let is_later = |object: Object<'_>| object.arrived() > first.at && other.catalogue().counterpart(object.file).is_none();
+    let are_possible = rollbacks.iter().all(|rollback| rollback.to >= own.horizon) && !shared(state).any(is_later);
+    if are_possible { rollbacks } else { Vec::new() }
+}
+
+fn after(rollbacks: &[Rollback], periods: &Periods) -> Periods {
+    rollbacks.iter().fold(periods.clone(), |periods, rollback| periods.rolled_back(*rollback))
+}
+
+impl Planner<'_> {
+    /// `None` if the own copy has an object that the peer should have, but does not know.
+    pub(super) fn plan(&self) -> Result<Option<Plan>, ArchiveRefusal> {
+        let Self { own, offer, mode, .. } = *self;
+        if mode != Mode::Replace {
+            check_same_repository(&configurations(own), &configurations(&offer.state))?;
+        }
+        let is_join = mode == Mode::Join;
+        let missed_by_own = if is_join && !self.is_locked { missed_rollbacks(own, &offer.state) } else { Vec::new() };
+        let missed_by_peer = if is_join { missed_rollbacks(&offer.state, own) } else { Vec::new() };
+        let damaged_at_peer = offer.damaged.iter().filter_map(Stored::parse).map(Stored::upload).collect();
+        let mut plan = Plan { damaged_at_peer, ..Plan::default() };
+        for offered in shared(&offer.state) {
+            let periods = match mode {
+                Mode::Replace => offered.periods.clone(),
+                Mode::Follow | Mode::CatchUp | Mode::Join => after(&missed_by_peer, offered.periods).as_shown(),
+            };
+            match own.catalogue().counterpart(offered.file) {
+                None => self.add(&mut plan, offered, periods),
+                Some(object) if is_join => self.change(&mut plan, object, after(&missed_by_own, object.periods).union(&periods)),
+                Some(object) => self.change(&mut plan, object, periods),
+            }
+        }
+        for object in self.absent_at_peer() {
+            match mode {
+                Mode::Replace => plan.removals.push(object.name()),
+                Mode::Join => self.change(&mut plan, object, after(&missed_by_own, object.periods)),
+                Mode::Follow | Mode::CatchUp if self.follow_absence(&mut plan, object) => {}
+                Mode::Follow | Mode::CatchUp => return Ok(None),
+            }
+        }
+        if self.takes_locks {
+            self.take_locks(&mut plan);
+        }
+        plan.history = self.history();
+        Ok(Some(plan))
+    }
+
+    fn absent_at_peer(&self) -> Vec<Object<'_>> {
+        let Self { own, offer, .. } = *self;
+        if offer.is_whole {
+            shared(own).filter(|object| offer.state.catalogue().counterpart(object.file).is_none()).collect()
+        } else {
+            offer.gone.iter().filter_map(|upload| own.catalogue().counterpart(*upload)).collect()
+        }
+    }
+
+    fn add(&self, plan: &mut Plan, offered: Object<'_>, periods: Periods) {
+        let name = offered.name();
+        let is_lost = offered.entry.hash.is_none() || self.offer.damaged.contains(&name);
+        let horizon = self.retention.horizon.max(self.own.horizon());
+        let is_expired = periods.deleted().is_some_and(|deleted| deleted <= horizon) && self.mode != Mode::Replace;
+        if is_expired || periods.is_spare() {
+            return;
+        }
+        let object = NewObject { name, entry: offered.entry, periods: Some(self.kept(&periods)) };
+        let stage = plan.stage(offered.kind());
+        if is_lost { stage.lost.push(object) } else { stage.fetches.push(object) }
+    }
+
+    fn change(&self, plan: &mut Plan, object: Object<'_>, periods: Periods) {
+        let is_unchanged =
+            if self.mode == Mode::Replace { periods == *object.periods } else { periods.looks_like(object.periods) };
+        if is_unchanged {
+            return;
+        }
+        let periods = self.kept(&periods);
+        let extended = object.periods.union(&periods);
+        if !extended.looks_like(object.periods) {
+            plan.stage(object.kind()).extensions.push((object.file, periods.clone()));
+        }
+        if extended != periods || extended.looks_like(object.periods) {
+            plan.hides_objects |= extended.is_visible(None) && !periods.is_visible(None);
+            plan.endings.push((object.file, periods));
+        }
+    }
+
+    fn kept(&self, periods: &Periods) -> Periods {
+        if self.mode == Mode::Replace { periods.clone() } else { periods.kept_after(self.retention.last_deletion) }
+    }
+
+    /// An object can have expired at the peer, or have been given up. Returns `false` if neither explains its absence.
+    fn follow_absence(&self, plan: &mut Plan, object: Object<'_>) -> bool {
+        let peer = &self.offer.state;
+        let latest = peer.catalogue().latest;
+        let is_given_up = peer.has_given_up(object.file);
+        if is_given_up && self.damaged.contains(&object.name()) {
+            plan.losses.push(object.name());
+            return true;
+        }
+        // Without a history, the peer may never have had the object.
+        let can_have_expired = self.own.head() != Head::UNKNOWN && object.arrived() <= peer.horizon();
+        let deleted = if is_given_up {
+            (self.mode == Mode::Follow).then_some(latest)
+        } else if can_have_expired || has_removed(peer, object) || !self.offer.is_whole {
+            // The ledger allows no rollback to a time before the horizon of the peer.
+            Some(if object.arrived() <= peer.horizon() { peer.horizon().min(latest) } else { latest })
+        } else {
+            None
+        };
+        if let Some(deleted) = deleted {
+            self.change(plan, object, object.periods.hidden(deleted));
+        }
+        deleted.is_some() || !object.is_visible(None)
+    }
+
+    fn take_locks(&self, plan: &mut Plan) {
+        let Self { own, offer, mode, .. } = *self;
+        for (name, entry) in offer.state.local_objects().filter(|(name, _)| own.get(name).is_none()) {
+            let is_lost = entry.hash.is_none() || offer.damaged.contains(&name);
+            let stage = plan.stage(ObjectKind::Locks);
+            if !is_lost {
+                stage.fetches.push(NewObject { name, entry, periods: None });
+            } else if mode == Mode::Replace {
+                stage.lost.push(NewObject { name, entry, periods: None });
+            }
+        }
+        if mode == Mode::Replace {
+            plan.removals.extend(own.local_objects().map(|(name, _)| name).filter(|name| offer.state.get(name).is_none()));
+        }
+    }
+
+    /// The last changes of a pass.
+    fn history(&self) -> Vec<Change> {
+        let Self { own, offer, mode, .. } = *self;
+        let peer = &offer.state;
+        let mut facts = Vec::from_iter(offer.is_whole.then_some(Fact::Reset));
+        facts.extend(offer.history().facts());
+        let mut changes = Vec::new();
+        if mode == Mode::Join {
+            let has_object = |upload: &Stored| [own, peer].iter().any(|state| state.catalogue().counterpart(*upload).is_some());
+            facts.retain(|fact| !matches!(fact, Fact::GivenUp(upload) if has_object(upload)));
+        } else {
+            let own_horizon = if mode == Mode::Replace { Timestamp(0) } else { own.horizon().max(self.retention.horizon) };
+            facts.extend([Fact::Horizon(own_horizon), Fact::Head(peer.head())]);
+            changes.push(Change::Latest(peer.catalogue().latest));
+        }
+        if mode == Mode::Replace && (own.removals.is_some() || peer.removals.is_some()) {
+            changes.push(Change::RecordRemovals(false));
+            changes.extend(peer.removals_as_changes());
+        }
+        changes.into_iter().chain(facts.into_iter().map(Change::History)).collect()
+    }
+}

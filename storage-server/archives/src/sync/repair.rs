@@ -1,0 +1,118 @@
+//! Replaces damaged files with those of the peer, wherever the two copies stand in their history.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bursar_domain::store_point::Quota;
+use bursar_macros::boxed;
+use bursar_protocol::{ObjectInfo, ObjectKey, ObjectName, PAGE_OBJECTS_MAX};
+
+use super::{Operation, Peer, Replica, SyncError, fetch::Received, messages::Verdict, offer::Offer};
+use crate::{
+    state::{Entry, Stored},
+    store::{Arrival, Limits},
+};
+
+#[derive(Default)]
+pub(crate) struct Repairs {
+    pub(crate) repaired: Vec<ObjectName>,
+    /// Whether the peer lacks an object too. It does not count if the peer has given it up, because the next pass drops it then.
+    pub(crate) is_stuck: bool,
+}
+
+/// The files of the peer that have the contents of an object. If its hash is unknown, its key says which ones do.
+fn candidates(offer: &Offer, name: &ObjectName, entry: Entry) -> Vec<ObjectInfo> {
+    let info = |name, Entry { size, hash }| Some(ObjectInfo { name, size, hash: hash? });
+    let Some(file) = Stored::parse(name).filter(|file| !file.is_lock()) else {
+        return Vec::from_iter(
+            offer.state.get(name).filter(|offered| !offered.contradicts(entry)).and_then(|it| info(name.clone(), it)),
+        );
+    };
+    let is_identified =
+        |offered: Stored| entry.hash.is_some() || file.key != ObjectKey::CONFIG || offered.arrived == file.arrived;
+    let objects = offer.state.catalogue().with_key(file.key).filter(|it| !it.entry.contradicts(entry) && is_identified(it.file));
+    objects.filter_map(|object| info(object.name(), object.entry)).collect()
+}
+
+impl Replica<'_> {
+    /// An object is accepted only with the hash that the own records have for it, unless that is unknown. The repair restores what
+    /// they already have, so neither a seal nor a quota stops it.
+    #[boxed]
+    pub(crate) async fn repair(&self, peer: &mut Peer) -> Result<Repairs, SyncError> {
+        let mut repairs = Repairs::default();
+        for page in self.damaged_entries().await?.chunks(PAGE_OBJECTS_MAX) {
+            let offer = self.find(peer, page).await?;
+            // The files of the peer that are known to be damaged.
+            let mut useless = offer.damaged.clone();
+            let mut remaining = BTreeMap::from_iter(page.iter().cloned());
+            loop {
+                // A file that is needed twice is fetched again in the next round.
+                let mut sources = BTreeMap::new();
+                for (name, entry) in &remaining {
+                    let source = candidates(&offer, name, *entry).into_iter().find(|source| !useless.contains(&source.name));
+                    let arrival = if entry.hash.is_some() { Arrival::Repair } else { Arrival::RepairWithoutHash };
+                    sources.extend(source.map(|source| (source.name.clone(), (source, arrival(name.clone())))));
+                }
+                let Some(sources) = self.next_page(&mut sources.into_values(), |(source, _)| source.size) else { break };
+                let round = self.replace(peer, sources).await?;
+                for name in &round.attempted {
+                    remaining.remove(name);
+                }
+                repairs.is_stuck |= round.repaired.len() < round.attempted.len();
+                repairs.repaired.extend(round.repaired);
+                useless.extend(round.useless);
+            }
+            let needs_repair = |file: Stored| !file.is_lock() && !offer.state.has_given_up(file);
+            repairs.is_stuck |= remaining.keys().any(|name| Stored::parse(name).is_none_or(needs_repair));
+        }
+        Ok(repairs)
+    }
+
+    /// The damaged objects of which the peer has no intact file. It reads them again, because a file can have come back.
+    #[boxed]
+    pub(crate) async fn beyond_repair(&self, peer: &mut Peer) -> Result<BTreeSet<ObjectName>, SyncError> {
+        let mut lost = BTreeSet::new();
+        for page in self.damaged_entries().await?.chunks(PAGE_OBJECTS_MAX) {
+            let offer = self.find(peer, page).await?;
+            for (name, entry) in page {
+                let verdicts = peer.verify(candidates(&offer, name, *entry).into_iter().map(|it| it.name).collect()).await?;
+                if verdicts.iter().all(|(_, verdict)| *verdict != Verdict::Intact) {
+                    lost.insert(name.clone());
+                }
+            }
+        }
+        Ok(lost)
+    }
+
+    async fn damaged_entries(&self) -> Result<Vec<(ObjectName, Entry)>, SyncError> {
+        let entries = self.store.in_copy(self.copy, |copy| Ok(copy.compare_files().map(|()| copy.damaged_entries())?)).await?;
+        Ok(entries.into_iter().collect())
+    }
+
+    async fn find(&self, peer: &mut Peer, damaged: &[(ObjectName, Entry)]) -> Result<Offer, SyncError> {
+        let keys: BTreeSet<_> = damaged.iter().filter_map(|(name, _)| Some(Stored::parse(name)?.key)).collect();
+        Ok(Offer::parse(&peer.offer(Operation::Find(keys.into_iter().collect())).await?)?)
+    }
+
+    async fn replace(&self, peer: &mut Peer, mut sources: Vec<(ObjectInfo, Arrival)>) -> Result<Round, SyncError> {
+        let request = sources.iter().map(|(source, _)| source.clone()).collect();
+        let Received { objects, reservation } = self.receive(peer, request, Limits::of_transfer(Quota::Unlimited, 0)).await?;
+        let arrived = Vec::from_iter(sources.extract_if(.., |(source, _)| objects.contains(source)));
+        let attempted = Vec::from_iter(arrived.iter().map(|(source, arrival)| arrival.name(source).clone()));
+        let repaired = self.store.in_copy(self.copy, move |copy| Ok(copy.install_parts(arrived)?)).await?;
+        drop(reservation);
+        let verdicts = peer.verify(sources.into_iter().map(|(source, _)| source.name).collect()).await?;
+        let useless =
+            Vec::from_iter(verdicts.into_iter().filter(|(_, verdict)| *verdict != Verdict::Intact).map(|(name, _)| name));
+        if attempted.is_empty() && useless.is_empty() {
+            return Err(super::changed().into());
+        }
+        Ok(Round { attempted, repaired, useless })
+    }
+}
+
+struct Round {
+    /// The own objects whose replacement has arrived. A file with other contents can still be in its way.
+    attempted: Vec<ObjectName>,
+    repaired: Vec<ObjectName>,
+    useless: Vec<ObjectName>,
+}

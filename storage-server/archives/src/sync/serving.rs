@@ -1,0 +1,134 @@
+//! Responds to the requests of another copy. The caller has checked that they are allowed.
+
+use bursar_domain::{Timestamp, archive::CopyId};
+use bursar_net::frame;
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectInfo, ObjectName};
+use serde::Serialize;
+
+use super::{Operation, Subject, Summary, messages::Verdict, offer::Holdings};
+use crate::{
+    ArchiveStore,
+    copy::Outgoing,
+    pacer::Pacer,
+    state::State,
+    store::{LockedCopy, StoreError},
+};
+
+pub(crate) struct Served {
+    pub(crate) store: ArchiveStore,
+    pub(crate) copy: CopyId,
+    pub(crate) subject: Subject,
+}
+
+/// What is left of a leftover.
+enum Remains {
+    Complete,
+    /// That of a failed move.
+    Incoming {
+        has_journal: bool,
+    },
+    /// The duplicate of its records names what is lost.
+    Vanished(Box<State>),
+}
+
+fn encode(value: &impl Serialize) -> Vec<u8> {
+    frame::encode(value).expect("a response can be encoded").into()
+}
+
+impl Served {
+    /// The data of the response to any operation except `Read` and `Follow`.
+    pub(crate) async fn respond(&self, operation: Operation) -> Result<Vec<u8>, ArchiveRefusal> {
+        let store = match self.remains().await? {
+            Remains::Complete => self.store.clone(),
+            Remains::Incoming { has_journal: false } if matches!(operation, Operation::Compare { .. }) => {
+                return Ok(encode(&None::<Summary>));
+            }
+            Remains::Incoming { .. } => self.store.incoming(),
+            Remains::Vanished(state) => {
+                let damaged = state.objects().map(|(name, _)| name).collect();
+                return describe(&Holdings { state: &state, damaged }, &operation);
+            }
+        };
+        if let Operation::Verify(names) = operation {
+            return self.verify(&store, names).await;
+        }
+        let subject = self.subject;
+        store
+            .in_copy(self.copy, move |copy| {
+                prepare(copy, subject, &operation)?;
+                Ok(describe(&Holdings { state: copy.state(), damaged: copy.damaged_names() }, &operation)?)
+            })
+            .await
+    }
+
+    pub(crate) async fn outgoing(&self, wanted: Vec<(ObjectInfo, u64)>, pacer: Pacer) -> Result<Outgoing, ArchiveRefusal> {
+        let store =
+            if matches!(self.remains().await?, Remains::Incoming { .. }) { self.store.incoming() } else { self.store.clone() };
+        Ok(Outgoing::paced(store, self.copy, wanted, pacer))
+    }
+
+    async fn remains(&self) -> Result<Remains, ArchiveRefusal> {
+        if !matches!(self.subject, Subject::Leftover { .. }) {
+            return Ok(Remains::Complete);
+        }
+        self.store
+            .locked(self.copy, |lock| {
+                if lock.is_complete()? {
+                    return Ok(Remains::Complete);
+                }
+                Ok(match lock.incoming_has_journal()? {
+                    Some(has_journal) => Remains::Incoming { has_journal },
+                    None => Remains::Vanished(Box::new(lock.duplicated_state()?)),
+                })
+            })
+            .await
+    }
+
+    async fn verify(&self, store: &ArchiveStore, names: Vec<ObjectName>) -> Result<Vec<u8>, ArchiveRefusal> {
+        let mut verdicts = Vec::new();
+        for name in names {
+            verdicts.push(match store.verify(self.copy, &name).await {
+                Ok(_) => Verdict::Intact,
+                Err(refusal) if refusal.code == Code::ObjectDamaged => Verdict::Damaged,
+                Err(refusal) if refusal.code == Code::ObjectNotFound => Verdict::Absent,
+                Err(refusal) => return Err(refusal),
+            });
+        }
+        Ok(encode(&verdicts))
+    }
+}
+
+/// The caller relies on the head, so that must be durable, and must be the one on the disk.
+fn prepare(copy: &mut LockedCopy<'_>, subject: Subject, operation: &Operation) -> Result<(), StoreError> {
+    let looks_at_files = matches!(operation, Operation::Compare { looks_at_files: true, .. });
+    if copy.state().has_journal() && (looks_at_files || copy.has_replaced_file()) {
+        copy.compare_files()?;
+    }
+    if matches!(operation, Operation::Changes { .. }) {
+        copy.start_journal(Timestamp(0))?;
+        // The caller takes what the copy shows for its position. A move takes the head as it is, and a merge goes by the objects of
+        // a leftover that has none.
+        let head = copy.state().head();
+        let must_settle = match subject {
+            Subject::Source { .. } => false,
+            Subject::Leftover { .. } => head.partial.is_some(),
+            Subject::Partner { .. } => !head.is_settled(),
+        };
+        if must_settle {
+            copy.settle()?;
+        }
+    }
+    Ok(copy.make_journal_durable()?)
+}
+
+fn describe(holdings: &Holdings<'_>, operation: &Operation) -> Result<Vec<u8>, ArchiveRefusal> {
+    let state = holdings.state;
+    match *operation {
+        Operation::Compare { caller, .. } => Ok(encode(&state.has_journal().then(|| Summary::of(state, caller)))),
+        Operation::Changes { caller, wants_whole } => Ok(holdings.changes(caller, wants_whole)),
+        Operation::Find(ref keys) => Ok(holdings.with_keys(keys)),
+        Operation::Read(_) | Operation::Verify(_) | Operation::Follow => {
+            Err(Code::ServerBusy.because("the copy cannot carry out this request"))
+        }
+    }
+}

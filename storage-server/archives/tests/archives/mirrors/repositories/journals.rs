@@ -1,0 +1,322 @@
+//! Repositories with a journal, in the situations that the model test of the simulator does not create.
+
+use bursar_archives::{Entry, export};
+use bursar_domain::{archive::Damage, archive_move::Progress};
+use bursar_net::{DiskVolumes, Volumes};
+use bursar_protocol::Access as TicketAccess;
+use tempfile::TempDir;
+
+use super::*;
+use crate::faults::EROFS;
+
+async fn with_journals() -> Sites {
+    let sites = repositories().await;
+    convert(&sites.source).await;
+    sites
+}
+
+async fn convert(server: &Server) {
+    server.disk.store.keep_journal(&server.terms.of_copy(server.home()).unwrap()).await.unwrap();
+}
+
+/// The objects that restic sees, without the locks.
+async fn listed(server: &Server) -> Vec<ObjectKey> {
+    let mut keys = Vec::new();
+    for kind in [Data, Index, Snapshots] {
+        let request = RepositoryRequest { repository: NAME, secret: secret(), operation: RepositoryOperation::List(kind) };
+        let mut listing = server.repositories.execute(&request, &mut Body(None)).await.unwrap();
+        let entries = listing.chunks.next().await.unwrap().unwrap_or_default();
+        keys.extend(Entry::all_in(&entries).unwrap().map(|entry| ObjectKey { kind, id: entry.id }));
+    }
+    keys
+}
+
+/// Like a round of the scheduler.
+async fn mirror(sites: &Sites) {
+    if sites.send().await.unwrap() == Comparison::SourceLacksObjects {
+        sites.source.mirrors.take_back(sites.source.home()).await.unwrap();
+        assert!(is_equal(sites.send().await.unwrap()));
+    }
+    assert!(is_equal(sites.source.mirrors.compare(sites.source.home()).await.unwrap()));
+    assert_eq!(listed(&sites.mirror).await, listed(&sites.source).await);
+}
+
+fn journal(server: &Server) -> String {
+    format!("{}/journal", server.home())
+}
+
+async fn empty_trash(server: &Server) -> usize {
+    let emptied = Terms { trash_horizon: server.clock.now().plus_ms(1), ..terms(HOME, Access::Backup) };
+    server.disk.store.expire_trash(&emptied).await.unwrap()
+}
+
+/// The disk and the data directory of the home return to the state before a prune and a backup. Returns the new snapshot.
+async fn revert_whole_machine(sites: &mut Sites, pruned: ObjectKey) -> ObjectKey {
+    let earlier = sites.source.disk.snapshot();
+    delete(&sites.source, pruned).await;
+    let snapshot = put(&sites.source, Snapshots, "lost", 10).await;
+    mirror(sites).await;
+    sites.source.disk.roll_back(&earlier);
+    lose_duplicate_inventories(&mut sites.source);
+    snapshot
+}
+
+#[tokio::test(start_paused = true)]
+async fn home_in_an_older_state_catches_up_with_its_mirror() {
+    let mut sites = with_journals().await;
+    let pruned = put(&sites.source, Data, "pruned", 10).await;
+    let snapshot = revert_whole_machine(&mut sites, pruned).await;
+
+    mirror(&sites).await;
+
+    assert_eq!(listed(&sites.source).await, [snapshot]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn home_that_has_diverged_keeps_what_its_backups_may_need() {
+    for kind in [Index, Locks] {
+        let mut sites = with_journals().await;
+        let pruned = put(&sites.source, Data, "pruned", 10).await;
+        let snapshot = revert_whole_machine(&mut sites, pruned).await;
+        put(&sites.source, kind, "of a new backup", 10).await;
+
+        mirror(&sites).await;
+
+        let listed = listed(&sites.source).await;
+        assert!(listed.contains(&pruned) && listed.contains(&snapshot), "{kind:?}: {listed:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn mirror_in_an_older_state_brings_nothing_back() {
+    let mut sites = with_journals().await;
+    let garbage = put(&sites.source, Index, "garbage", 10).await;
+    mirror(&sites).await;
+    let earlier = sites.mirror.disk.snapshot();
+    delete(&sites.source, garbage).await;
+    assert_eq!(empty_trash(&sites.source).await, 1);
+    mirror(&sites).await;
+
+    sites.mirror.disk.roll_back(&earlier);
+    lose_duplicate_inventories(&mut sites.mirror);
+    // The duplicate becomes a new checkpoint, which does not know the recent changes.
+    sites.source.disk.remove(&journal(&sites.source));
+    sites.source.damage().await;
+    sites.source.restart();
+    mirror(&sites).await;
+
+    assert_eq!(listed(&sites.source).await, []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn damaged_journal_is_replaced_by_its_duplicate() {
+    let mut source = with_journals().await.source;
+    let kept = put(&source, Data, "kept", 10).await;
+    delete(&source, put(&source, Index, "deleted", 10).await).await;
+    let bytes = fs::read(source.disk.path(&journal(&source))).unwrap();
+    for offset in (0..bytes.len()).step_by(37) {
+        fs::write(source.disk.path(&journal(&source)), &bytes).unwrap();
+        source.disk.damage(&journal(&source), offset);
+        source.restart();
+        assert_eq!(listed(&source).await, [kept], "{offset}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_object_expires_because_both_journals_have_lost_it() {
+    let mut source = with_journals().await.source;
+    let objects =
+        [put(&source, Data, "pack", 10).await, put(&source, Index, "index", 10).await, put(&source, Snapshots, "last", 10).await];
+    let bytes = fs::read(source.disk.path(&journal(&source))).unwrap();
+    for offset in (0..bytes.len()).step_by(37) {
+        for is_truncated in [false, true] {
+            fs::write(source.disk.path(&journal(&source)), if is_truncated { &bytes[..=offset] } else { &bytes }).unwrap();
+            source.disk.damage(&journal(&source), offset);
+            lose_duplicate_inventories(&mut source);
+            assert_eq!(empty_trash(&source).await, 0, "{offset}");
+            assert_eq!(listed(&source).await, objects, "{offset}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn home_without_its_journals_gets_its_history_from_the_mirror() {
+    let mut sites = with_journals().await;
+    let kept = put(&sites.source, Data, "kept", 10).await;
+    delete(&sites.source, put(&sites.source, Index, "deleted", 10).await).await;
+    mirror(&sites).await;
+    sites.source.disk.remove(&journal(&sites.source));
+    lose_duplicate_inventories(&mut sites.source);
+
+    mirror(&sites).await;
+
+    assert_eq!(listed(&sites.source).await, [kept]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn mirror_that_lags_during_the_upgrade_brings_nothing_back() {
+    let sites = repositories().await;
+    let mut packs = Vec::new();
+    for name in ["expired before", "expired after", "in the trash", "kept"] {
+        packs.push(put(&sites.source, Data, name, 10).await);
+    }
+    sites.sync().await;
+    delete(&sites.source, packs[0]).await;
+    empty_trash(&sites.source).await;
+    convert(&sites.source).await;
+    delete(&sites.source, packs[1]).await;
+    empty_trash(&sites.source).await;
+    delete(&sites.source, packs[2]).await;
+
+    assert!(is_equal(sites.send().await.unwrap()));
+
+    assert_eq!(listed(&sites.mirror).await, [packs[3]]);
+    assert_eq!(objects(&sites.mirror).len(), 4, "the mirror has its own delay");
+}
+
+#[tokio::test(start_paused = true)]
+async fn object_that_only_the_mirror_has_at_the_upgrade_is_taken_back() {
+    let mut sites = repositories().await;
+    let earlier = sites.source.disk.snapshot();
+    let snapshot = put(&sites.source, Snapshots, "lost", 10).await;
+    sites.sync().await;
+    sites.source.disk.roll_back(&earlier);
+    lose_duplicate_inventories(&mut sites.source);
+    convert(&sites.source).await;
+
+    mirror(&sites).await;
+
+    assert_eq!(listed(&sites.source).await, [snapshot]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn read_only_disk_gets_its_journal_in_the_data_directory() {
+    let mut source = repositories().await.source;
+    let kept = put(&source, Data, "kept", 10).await;
+    delete(&source, put(&source, Index, "deleted", 10).await).await;
+    source.disk.faults.set(Fault::WritesFail(EROFS));
+
+    convert(&source).await;
+    source.restart();
+
+    assert_eq!(listed(&source).await, [kept]);
+    source.copy().await.unwrap();
+    assert!(source.target.names(&ROUTE.to.copy.to_string()).contains(&"journal".to_owned()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn full_disks_take_deletions_and_the_expiry() {
+    let mut source = with_journals().await.source;
+    let pack = put(&source, Data, "pack", 10).await;
+    source.disk.faults.set(Fault::WritesFail(ENOSPC));
+    delete(&source, pack).await;
+    source.disk.mirror_faults.set(Fault::WritesFail(ENOSPC));
+    assert_eq!(empty_trash(&source).await, 1);
+
+    source.disk.faults.set(Fault::None);
+    source.disk.mirror_faults.set(Fault::None);
+    let index = put(&source, Index, "index", 10).await;
+    source.restart();
+
+    assert_eq!((listed(&source).await, source.damage().await, objects(&source).len()), (vec![index], None, 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn deletions_wait_for_a_reader_of_the_mirror() {
+    let sites = with_journals().await;
+    let pack = put(&sites.source, Data, "pack", 10).await;
+    mirror(&sites).await;
+    let lock = put(&sites.mirror, Locks, "lock", 10).await;
+    delete(&sites.source, pack).await;
+    let index = put(&sites.source, Index, "index", 10).await;
+
+    assert_eq!(sites.send().await.unwrap(), Comparison::DeletionsDeferred);
+    assert_eq!(listed(&sites.mirror).await, [pack, index]);
+
+    delete(&sites.mirror, lock).await;
+    mirror(&sites).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn prune_from_before_a_join_is_refused_after_a_move() {
+    let mut sites = with_journals().await;
+    let pack = put(&sites.source, Data, "pack", 10).await;
+    revert_whole_machine(&mut sites, pack).await;
+    let lock = put(&sites.source, Locks, "prune", 10).await;
+    mirror(&sites).await;
+
+    let home = sites.source.start_other(ROUTE.to).await;
+    sites.source.copy_to(&home.disk.store, ROUTE, |_| {}).await.unwrap();
+    home.terms.store(Terms { fence: generation(11), ..terms(ROUTE.to, Access::Backup) }).await.unwrap();
+
+    assert_only_the_next_prune_deletes(&home, lock, pack).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn interrupted_move_resumes_and_keeps_the_past() {
+    let source = with_journals().await.source;
+    let pack = put(&source, Data, "pack", 100_000).await;
+    let before = source.clock.now();
+    delete(&source, pack).await;
+    put(&source, Index, "index", 100_000).await;
+    let home = source.start_other(ROUTE.to).await;
+    let slow = Route { rate_bytes_per_second: Some(20_000), ..ROUTE };
+    assert!(timeout(Duration::from_secs(8), source.copy_to(&home.disk.store, slow, |_| {})).await.is_err());
+
+    let began = Instant::now();
+    let copied = source.copy_to(&home.disk.store, slow, |_| {}).await.unwrap();
+
+    assert!(began.elapsed() < Duration::from_secs(4), "{:?}", began.elapsed());
+    assert_eq!(source.disk.store.confirm(&ROUTE).await.unwrap(), Progress::Confirmed { digest: copied.digest });
+    assert_eq!(home.disk.store.used_bytes(), 200_000);
+    let terms = home.terms.store(Terms { fence: generation(11), ..terms(ROUTE.to, Access::Backup) }).await.unwrap();
+    home.disk.store.roll_back(&terms, before, home.clock.now()).await.unwrap();
+    assert_eq!(listed(&home).await, [pack]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn operator_sees_the_trash_under_its_released_names() {
+    let source = with_journals().await.source;
+    delete(&source, put(&source, Data, "pack", 10).await).await;
+    let file_name = objects(&source).remove(0);
+    let mut client = source.client(TicketAccess::Restore).await;
+
+    let object = client.list().await.unwrap().objects.remove(0);
+
+    assert_eq!(object.name.as_str(), format!("{file_name}.{}", source.clock.now().0));
+    assert_eq!(client.verify(&object.name).await.unwrap(), object);
+    assert_eq!(source.get(object.name.as_str(), ByteRange::ALL).await.unwrap(), crate::support::object("pack", 10).1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn listing_of_packs_notices_one_that_is_truncated() {
+    let source = with_journals().await.source;
+    put(&source, Data, "pack", 10).await;
+    fs::File::options().write(true).open(source.disk.path(&file(&objects(&source)[0]))).unwrap().set_len(60).unwrap();
+
+    listed(&source).await;
+
+    assert!(matches!(source.disk.store.known_damage()[&HOME.copy], Damage::Objects { count: 1, .. }));
+}
+
+#[tokio::test(start_paused = true)]
+async fn export_shows_each_time_of_both_formats() {
+    let source = repositories().await.source;
+    let configuration = RepositoryOperation::Put { key: ObjectKey::CONFIG, size: None };
+    execute(&source, configuration, Some(Bytes::from_static(b"config"))).await.unwrap();
+    let pack = put(&source, Data, "pack", 10).await;
+    let with_pack = source.clock.now();
+    delete(&source, pack).await;
+    let without_pack = source.clock.now();
+    let exported = |at| {
+        let out = TempDir::new().unwrap();
+        let copy = DiskVolumes.open(&source.disk.path(&HOME.copy.to_string())).unwrap();
+        export(&*copy, at, &*DiskVolumes.open(out.path()).unwrap()).unwrap().objects
+    };
+    assert_eq!([Some(with_pack), Some(without_pack), None].map(exported), [2, 1, 1]);
+
+    convert(&source).await;
+    source.disk.store.roll_back(&terms(HOME, Access::Backup), with_pack, without_pack.plus_ms(1_000)).await.unwrap();
+
+    assert_eq!([Some(with_pack), Some(without_pack), None].map(exported), [2, 1, 2]);
+}
