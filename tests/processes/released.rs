@@ -135,6 +135,7 @@ releases! {
         repositories::mirrors_have_all_snapshots,
         repositories::new_backup_reaches_the_mirror,
         repositories::rollback_restores_pruned_snapshots,
+        repositories::journals_keep_snapshots_trash_and_mirrors,
         repositories::trash_expires_and_snapshots_stay,
     ],
 }

@@ -44,7 +44,7 @@ pub use mirror::{LinkFiles, MirrorHost, Mirrors, Repaired};
 pub use own_files::{Issued, OwnFiles};
 pub use repository::{
     Chunks, Contents, DamagedFile, Entry, ExportError, Exported, Repositories, RepositoryHost, RollbackEffect, Snapshots,
-    TermsFiles, Visit, export,
+    TermsFiles, Visit, export, has_damaged_journal,
 };
 pub use service::{ArchiveService, Host, HostedStorePoint};
 pub use store::{ArchiveStore, Batching, ChangedCopies, Scrubber};

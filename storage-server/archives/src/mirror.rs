@@ -43,7 +43,7 @@ use crate::{
     repository::STALE_AFTER_MS,
     state::Stored,
     store::{CopyListing, LockedCopy, StoreError},
-    sync::{Peer, Reach, Subject},
+    sync::{Peer, Subject, Transport},
 };
 use partner::Partner;
 use pull::Pull;
@@ -272,7 +272,7 @@ impl Linked {
         let partner = self.pairing.partner;
         let (dialer, addresses) = self.mirrors.0.host.transfer_ports(&self.pairing.addresses);
         let subject = Subject::Partner { from: self.copy(), to: partner.copy };
-        Peer::new(Reach::Remote { dialer, addresses, server: partner.server }, partner.copy, subject, None)
+        Peer::new(Transport::Remote { dialer, addresses, server: partner.server }, partner.copy, subject, None)
     }
 
     async fn repair(self) -> Result<Repaired, ClientError> {
@@ -299,8 +299,11 @@ impl Linked {
     async fn remove_stale_damaged_locks(&self) -> Result<(), ArchiveRefusal> {
         let (copy, now) = (self.copy(), self.mirrors.now());
         let is_stale_lock = |stored: Stored| stored.is_lock() && now.since_ms(stored.arrived) >= STALE_AFTER_MS;
-        let mut locks = Vec::from_iter(self.store().damaged_names(copy));
-        locks.retain(|name| self.pairing.is_repository && Stored::parse(name).is_some_and(is_stale_lock));
+        if !self.pairing.is_repository {
+            return Ok(());
+        }
+        let damaged = self.store().in_copy(copy, |copy| Ok(copy.compare_files().map(|()| copy.damaged_names())?)).await?;
+        let mut locks = Vec::from_iter(damaged.into_iter().filter(|name| Stored::parse(name).is_some_and(is_stale_lock)));
         if locks.is_empty() {
             return Ok(());
         }

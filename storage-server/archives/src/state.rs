@@ -74,6 +74,12 @@ pub(crate) fn removal(name: &ObjectName, hash: Hash) -> Hash {
     Hash(blake3::keyed_hash(&hash.0, name.as_str().as_bytes()).into())
 }
 
+/// Stands for the records that a damaged journal has lost. It has no file, so it is damage until the history of the other copy
+/// replaces those records, or an operator accepts the loss.
+pub(crate) fn lost_records() -> ObjectName {
+    ObjectName::parse("journal").expect("a valid name")
+}
+
 impl Change {
     pub(crate) const fn object(&self) -> Option<&ObjectName> {
         match self {

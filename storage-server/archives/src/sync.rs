@@ -12,6 +12,8 @@
 //! | merge of a former home | has diverged | `Join` |
 //! | repair | lacks files, but no records | none: it only fetches |
 //!
+//! A home that cannot catch up, because it has diverged or must not hide objects now, joins instead.
+//!
 //! Until its last batch, a sync only adds, in the order of restic. So a valid repository stays one wherever it is interrupted.
 
 mod fetch;
@@ -35,12 +37,12 @@ use tracing::{info, warn};
 use crate::{
     ArchiveStore, ClientError,
     repository::STALE_AFTER_MS,
-    state::{Fact, Head, History, State},
+    state::{Fact, Head, History, Object, State},
     store::{Edit, Limits, LockedCopy, StoreError},
 };
 pub(crate) use messages::{Operation, Request, Subject, Summary};
 use offer::Offer;
-pub(crate) use peer::{Connection, Peer, Reach};
+pub(crate) use peer::{Connection, Peer, Transport};
 use plan::{Plan, Planner};
 pub(crate) use serving::Served;
 
@@ -48,7 +50,7 @@ pub(crate) use serving::Served;
 pub(crate) enum Mode {
     /// Shows what the peer shows, and keeps the own trash.
     Follow,
-    /// Like `Follow`, for a home. It gives up no object because the peer has.
+    /// Like `Follow`, for a home. An intact object stays visible even if its loss was accepted for the peer.
     CatchUp,
     /// Becomes equal to the peer, whatever it was before.
     Replace,
@@ -122,17 +124,18 @@ pub(crate) struct Replica<'r> {
 }
 
 /// A plan, and what the copy was when it was made.
-pub(crate) struct Pass {
+pub(crate) struct PlannedPass {
     plan: Plan,
-    watch: Watch,
+    baseline: Baseline,
+    retention: Retention,
     /// That of the peer.
     summary: Summary,
     is_whole: bool,
 }
 
-/// Notices the changes that clients and operators make during a pass.
+/// What the copy was at the last step of a pass. It shows the changes that clients and operators have made since.
 #[derive(Clone, Copy)]
-struct Watch {
+struct Baseline {
     mode: Mode,
     head: Head,
     last_rollback: Option<Timestamp>,
@@ -167,14 +170,14 @@ fn last_rollback(state: &State) -> Option<Timestamp> {
     Some(state.history()?.rollbacks.last()?.at)
 }
 
-impl Pass {
+impl PlannedPass {
     /// The bytes that it fetches.
     pub(crate) fn bytes(&self) -> u64 {
         self.plan.bytes()
     }
 }
 
-impl Watch {
+impl Baseline {
     /// Only a join tolerates new objects.
     fn check(&mut self, state: &State) -> Result<(), ArchiveRefusal> {
         self.has_other_changes |= state.head() != self.head;
@@ -204,7 +207,7 @@ impl Replica<'_> {
     pub(crate) async fn sync(&self, peer: &mut Peer, mode: Mode) -> Result<Outcome, SyncError> {
         for wants_whole in [mode == Mode::Join, true] {
             let Some(pass) = self.prepare(peer, mode, wants_whole).await? else { return Ok(Outcome::Diverged) };
-            let Pass { summary, is_whole, .. } = pass;
+            let PlannedPass { summary, is_whole, .. } = pass;
             let outcome = self.apply(peer, pass).await?;
             if outcome != Outcome::Done || mode == Mode::Join || self.has_digest_of(summary, mode).await? {
                 return Ok(outcome);
@@ -223,7 +226,11 @@ impl Replica<'_> {
     pub(crate) async fn take_from(&self, peer: &mut Peer, other: Option<Summary>, fence: Generation) -> Result<(), SyncError> {
         let head = other.map_or(Head::UNKNOWN, |other| other.head);
         let is_included = self.change(move |copy| Ok(copy.state().includes(head))).await?;
-        if is_included && (head != Head::UNKNOWN || self.knows_all_objects_of(peer).await?) {
+        if is_included && self.has_all_of(peer, head).await? {
+            // A prune that has listed the snapshots of a former home can continue here.
+            if self.takes_locks {
+                self.store.note_merge(self.copy, fence).await?;
+            }
             return Ok(());
         }
         let _merging = Merging::begin(&self.store, self.copy, fence).await?;
@@ -236,20 +243,32 @@ impl Replica<'_> {
         Ok(self.store.note_merge(self.copy, fence).await?)
     }
 
-    /// Without a history, only the objects can tell whether the peer is an ancestor.
-    async fn knows_all_objects_of(&self, peer: &mut Peer) -> Result<bool, SyncError> {
+    /// For a peer whose head is included. If that is unknown, only the objects can tell whether it is an ancestor. And a client that
+    /// holds a lock in a former home relies on all objects there.
+    async fn has_all_of(&self, peer: &mut Peer, head: Head) -> Result<bool, SyncError> {
+        if head != Head::UNKNOWN && !self.takes_locks {
+            return Ok(true);
+        }
         let offer = self.offer(peer, true).await?;
-        Ok(self.store.in_copy(self.copy, move |copy| Ok(plan::knows_all_objects(copy.state(), &offer.state))).await?)
+        let takes_locks = self.takes_locks;
+        let compare = move |copy: &mut LockedCopy<'_>| {
+            let own = copy.state();
+            let retention = Retention::of_merge(own, &offer.state);
+            let lacks_lock =
+                takes_locks && retention.live_locks(&offer.state).any(|lock| own.catalogue().get(lock.file).is_none());
+            Ok(!lacks_lock && (head != Head::UNKNOWN || plan::knows_all_objects(own, &offer.state)))
+        };
+        Ok(self.store.in_copy(self.copy, compare).await?)
     }
 
     async fn offer(&self, peer: &mut Peer, wants_whole: bool) -> Result<Offer, SyncError> {
         let caller = self.change(|copy| Ok(copy.state().head())).await?;
-        let encoded = peer.offer(Operation::Changes { caller, wants_whole }).await?;
+        let encoded = peer.request(Operation::Changes { caller, wants_whole }).await?;
         Ok(self.store.run(move |_| Ok(Offer::parse(&encoded))).await??)
     }
 
     /// `None` if the copy has [diverged](Outcome::Diverged).
-    pub(crate) async fn prepare(&self, peer: &mut Peer, mode: Mode, wants_whole: bool) -> Result<Option<Pass>, SyncError> {
+    pub(crate) async fn prepare(&self, peer: &mut Peer, mode: Mode, wants_whole: bool) -> Result<Option<PlannedPass>, SyncError> {
         let head = self.change(|copy| Ok(copy.state().head())).await?;
         let offer = self.offer(peer, wants_whole).await?;
         let Offer { summary, is_whole, .. } = offer;
@@ -261,12 +280,14 @@ impl Replica<'_> {
         let takes_locks = self.takes_locks;
         let plan = move |copy: &mut LockedCopy<'_>| {
             let own = copy.state();
-            let mut watch = Watch { mode, head, last_rollback: last_rollback(own), has_other_changes: false };
-            watch.check(own)?;
-            watch = Watch { head: own.head(), has_other_changes: false, ..watch };
+            let mut baseline = Baseline { mode, head, last_rollback: last_rollback(own), has_other_changes: false };
+            baseline.check(own)?;
+            baseline = Baseline { head: own.head(), has_other_changes: false, ..baseline };
+            let mut retention = if takes_locks { Retention::of_merge(own, &offer.state) } else { retention };
+            retention.last_deletion = own.catalogue().expiry_floor(retention.last_deletion);
             let is_locked = retention.is_locked(own);
             let planner = Planner { own, damaged: &copy.damaged_names(), offer: &offer, mode, retention, takes_locks, is_locked };
-            Ok(planner.plan()?.map(|plan| Pass { plan, watch, summary, is_whole }))
+            Ok(planner.plan()?.map(|plan| PlannedPass { plan, baseline, retention, summary, is_whole }))
         };
         Ok(self.change(plan).await?)
     }
@@ -285,29 +306,32 @@ impl Replica<'_> {
     }
 
     #[boxed]
-    pub(crate) async fn apply(&self, peer: &mut Peer, pass: Pass) -> Result<Outcome, SyncError> {
-        let Pass { mut plan, mut watch, summary, is_whole } = pass;
-        if is_whole || watch.head.partial.is_some() {
+    pub(crate) async fn apply(&self, peer: &mut Peer, pass: PlannedPass) -> Result<Outcome, SyncError> {
+        let PlannedPass { mut plan, mut baseline, retention, summary, is_whole } = pass;
+        if is_whole || baseline.head.partial.is_some() {
             self.remove_useless_parts(&plan).await?;
         }
         let new_objects = plan.new_objects();
-        let partial = Head { partial: summary.head.position, ..watch.head };
+        let partial = Head { partial: summary.head.position, ..baseline.head };
         let begin = move |copy: &mut LockedCopy<'_>| {
-            if new_objects > 0 && (copy.state().len() + new_objects) as u64 > OBJECTS_MAX && watch.mode == Mode::Follow {
+            if new_objects > 0 && (copy.state().len() + new_objects) as u64 > OBJECTS_MAX && baseline.mode == Mode::Follow {
                 let detail = format!("{} would have more than {OBJECTS_MAX} objects, including its trash", copy.id);
                 return Err(Code::TooManyObjects.because(detail).into());
             }
             // Before the first file, so that no audit takes that for the put of a client.
-            Ok(if watch.mode == Mode::Join || partial == watch.head { Vec::new() } else { vec![Edit::fact(Fact::Head(partial))] })
+            Ok(if baseline.mode == Mode::Join || partial == baseline.head {
+                Vec::new()
+            } else {
+                vec![Edit::fact(Fact::Head(partial))]
+            })
         };
         if plan.has_additions() {
-            self.commit(&mut watch, begin).await?;
+            self.commit(&mut baseline, begin).await?;
         }
         for stage in std::mem::take(&mut plan.additions) {
-            self.add(peer, &mut watch, stage).await?;
+            plan.damaged_at_peer.extend(self.add(peer, &mut baseline, stage).await?);
         }
-        let retention = self.retention;
-        let outcome = self.change(move |copy| finish(copy, plan, watch, retention)).await?;
+        let outcome = self.change(move |copy| finish(copy, plan, baseline, retention)).await?;
         self.store.note_usage(self.copy);
         Ok(outcome)
     }
@@ -338,10 +362,10 @@ impl Replica<'_> {
     /// Commits a step of a pass. Those of a join are changes of the own copy, which its mirror follows.
     async fn commit(
         &self,
-        watch: &mut Watch,
+        baseline: &mut Baseline,
         edits: impl FnOnce(&mut LockedCopy<'_>) -> Result<Vec<Edit>, StoreError> + Send + 'static,
     ) -> Result<(), ArchiveRefusal> {
-        let mut next = *watch;
+        let mut next = *baseline;
         let commit = move |copy: &mut LockedCopy<'_>| {
             next.check(copy.state())?;
             let mut edits = edits(copy)?;
@@ -349,33 +373,46 @@ impl Replica<'_> {
                 edits.push(Edit::Advance);
             }
             copy.commit(edits)?;
-            Ok(Watch { head: copy.state().head(), ..next })
+            Ok(Baseline { head: copy.state().head(), ..next })
         };
-        *watch = self.change(commit).await?;
+        *baseline = self.change(commit).await?;
         Ok(())
     }
 }
 
 impl Retention {
+    /// A merge has neither the terms of the repository nor a clock, so it goes by the times in the two copies.
+    fn of_merge(own: &State, other: &State) -> Self {
+        Self {
+            last_deletion: own.horizon().max(own.catalogue().last_deletion().unwrap_or_default()),
+            now: own.catalogue().latest.max(other.catalogue().latest),
+            ..Self::default()
+        }
+    }
+
     /// A client that holds a lock relies on the objects that it has listed.
     fn is_locked(self, state: &State) -> bool {
-        state.catalogue().of_kind(ObjectKind::Locks).any(|lock| self.now.since_ms(lock.arrived()) < STALE_AFTER_MS)
+        self.live_locks(state).next().is_some()
+    }
+
+    fn live_locks(self, state: &State) -> impl Iterator<Item = Object<'_>> {
+        state.catalogue().of_kind(ObjectKind::Locks).filter(move |lock| self.now.since_ms(lock.arrived()) < STALE_AFTER_MS)
     }
 }
 
 /// Hides what the peer has deleted, and takes its history.
-fn finish(copy: &mut LockedCopy<'_>, plan: Plan, mut watch: Watch, retention: Retention) -> Result<Outcome, StoreError> {
-    watch.check(copy.state())?;
+fn finish(copy: &mut LockedCopy<'_>, plan: Plan, mut baseline: Baseline, retention: Retention) -> Result<Outcome, StoreError> {
+    baseline.check(copy.state())?;
     let Plan { endings, removals, losses, history, hides_objects, damaged_at_peer, .. } = plan;
-    if hides_objects && watch.mode != Mode::Replace {
+    if hides_objects && baseline.mode != Mode::Replace {
         let is_locked = retention.is_locked(copy.state());
-        if watch.mode == Mode::Join && (is_locked || watch.has_other_changes) {
+        if baseline.mode == Mode::Join && (is_locked || baseline.has_other_changes) {
             return Err(changed().into());
         }
         // While both copies lack an object, the packs that the peer has deleted may have the only intact copy of its data.
         let mut damaged = copy.damaged_names().into_iter().filter_map(|name| copy.catalogue().named(&name));
         let lacks_objects = damaged.any(|object| object.is_visible(None) && damaged_at_peer.contains(&object.file.upload()));
-        if is_locked || retention.defers_deletions || (lacks_objects && watch.mode == Mode::Follow) {
+        if is_locked || retention.defers_deletions || (lacks_objects && baseline.mode != Mode::Join) {
             return Ok(Outcome::Deferred);
         }
     }
@@ -391,7 +428,7 @@ fn finish(copy: &mut LockedCopy<'_>, plan: Plan, mut watch: Watch, retention: Re
         edits.extend(copy.catalogue().get(file).map(|object| Edit::periods(object, periods)));
     }
     edits.extend(history.into_iter().map(Edit::Note));
-    if watch.mode == Mode::Join {
+    if baseline.mode == Mode::Join {
         let has_come_back =
             |fact: &Fact| matches!(fact, Fact::GivenUp(upload) if copy.catalogue().counterpart(*upload).is_some());
         let own = copy.state().history().into_iter().flat_map(History::facts).filter(|fact| !has_come_back(fact));

@@ -108,6 +108,30 @@ pub fn rollback_restores_pruned_snapshots(release: &Release) {
     });
 }
 
+pub fn journals_keep_snapshots_trash_and_mirrors(release: &Release) {
+    with_running_fleet(release, async |fleet| {
+        let raise = "bursar cluster raise-level --to newest --yes";
+        until("the level is raised", async || fleet.shell.run(raise).status.success().then_some(())).await;
+        until("both repositories and their mirrors have journals", async || {
+            (fleet.shell.output_of("find . -type f -name journal").lines().count() == 2 * DEVICES.len()).then_some(())
+        })
+        .await;
+        for device in DEVICES {
+            assert_eq!(fleet.restore_all(&format!("operator/{device}")), recorded(release, device).snapshots, "{device}");
+        }
+
+        let before = recorded(release, "restic-1").before_prune;
+        fleet.shell.output_of(&format!("bursar archive rollback restic-1 --to {} --wait --yes", before.at));
+        let mirror = fleet.add_credential("restic-1", "--mirror --access restore").await;
+        until("the mirror has followed the rollback", async || {
+            let listed = fleet.restic(&mirror, "list --no-lock --quiet snapshots");
+            listed.lines().eq(before.snapshots.keys()).then_some(())
+        })
+        .await;
+        assert_eq!(fleet.restore_all(&mirror), before.snapshots);
+    });
+}
+
 pub fn trash_expires_and_snapshots_stay(release: &Release) {
     let a_month_later = Release { stopped_at_s: release.stopped_at_s + 32 * DAY_S, ..*release };
     with_running_fleet(&a_month_later, async |fleet| {

@@ -251,7 +251,7 @@ impl Fleet {
         let Machine { process, clock, .. } = self.machine(side);
         let terms = process.terms.store(self.terms(side)).await?;
         if self.keeps_journals {
-            process.store.keep_journal(&terms).await?;
+            process.store.convert_to_journal(&terms).await?;
         }
         let terms = process.store.carry_out(&process.terms, terms, &BTreeSet::new(), clock.now()).await?;
         process.store.expire_trash(&terms).await?;

@@ -10,7 +10,7 @@ use crate::{
     channel::{Channel, IdleChannel, malformed},
     pacer::Pacer,
     store::Removals,
-    sync::{Connection, Peer, Reach, Subject},
+    sync::{Connection, Peer, Subject, Transport},
 };
 
 pub enum Source {
@@ -45,8 +45,10 @@ impl SourceClient {
 
     fn of(source: Source, id: MoveId, route: Route, subject: Subject) -> Self {
         let reach = match source {
-            Source::Local(store) => Reach::Local(store),
-            Source::Remote { dialer, address } => Reach::Remote { dialer, addresses: vec![address], server: route.from.server },
+            Source::Local(store) => Transport::Local(store),
+            Source::Remote { dialer, address } => {
+                Transport::Remote { dialer, addresses: vec![address], server: route.from.server }
+            }
         };
         Self { peer: Peer::new(reach, route.from.copy, subject, route.rate_bytes_per_second), id, route }
     }

@@ -57,7 +57,7 @@ impl Journals {
         if !is_included {
             return Ok(Comparison::SourceLacksObjects);
         }
-        match self.peer.have_follow().await? {
+        match self.peer.request_pass().await? {
             Comparison::Equal { .. } => own.note_equal().await,
             comparison => Ok(comparison),
         }

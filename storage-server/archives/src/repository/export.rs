@@ -64,16 +64,27 @@ pub fn export(copy: &dyn Folder, at: Option<Timestamp>, out: &dyn Folder) -> Res
     Ok(exported)
 }
 
-/// The records also name the objects whose files have vanished. The files that they lack are added, as a server would do.
-fn read_state(copy: &dyn Folder) -> io::Result<State> {
-    let names = object_names(copy, OBJECT)?;
+/// Whether [`export`] cannot tell for all files whether they are in the trash.
+#[doc(hidden)]
+pub fn has_damaged_journal(copy: &dyn Folder) -> bool {
+    read_records(copy).is_ok_and(|contents| contents.has_gaps)
+}
+
+fn read_records(copy: &dyn Folder) -> io::Result<Contents> {
     let is_journal = InventoryFile::has_journal(copy)?;
-    let contents = match InventoryFile::own(copy, is_journal).read() {
+    let mut contents = match InventoryFile::own(copy, is_journal).read() {
         // Without it, the trash would be exported too.
         Err(error) if is_journal && !is_damage(&error) => return Err(error),
         read => read.ok().flatten().unwrap_or_default(),
     };
-    let Contents { mut state, has_gaps, .. } = contents;
+    contents.has_gaps |= is_journal && !contents.state.has_journal();
+    Ok(contents)
+}
+
+/// The records also name the objects whose files have vanished. The files that they lack are added, as a server would do.
+fn read_state(copy: &dyn Folder) -> io::Result<State> {
+    let names = object_names(copy, OBJECT)?;
+    let Contents { mut state, has_gaps, .. } = read_records(copy)?;
     let is_unrecorded = |file: &Stored| state.catalogue().get(*file).is_none();
     let change =
         |file: Stored| state.change_of(file.name(), Entry::without_hash(0), Some(state.periods_of_unrecorded(file, has_gaps)));

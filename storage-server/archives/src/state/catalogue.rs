@@ -216,6 +216,12 @@ impl Catalogue {
         if now >= self.latest && now > after { now } else { self.latest.max(after).plus_ms(1) }
     }
 
+    /// The time after which a new deletion must [stay](Periods::kept_after). `reported` is the latest one that the ledger knew when
+    /// it issued the terms. If that lies in the future, each deletion must still get a later time than the one before.
+    pub(crate) fn expiry_floor(&self, reported: Timestamp) -> Timestamp {
+        if reported > self.latest { reported.max(self.last_deletion().unwrap_or_default()) } else { reported }
+    }
+
     /// The name of an object in the trash of a copy without a journal. It can be added and deleted twice within one millisecond.
     pub(crate) fn in_trash(&self, file: Stored, deleted: Timestamp) -> Stored {
         let mut names = (0..).map(|later_ms| Stored { deleted: Some(deleted.plus_ms(later_ms)), ..file });

@@ -121,7 +121,7 @@ impl Head {
 }
 
 impl History {
-    /// Whether this copy has all changes that another one has. It cannot tell that of one with an unknown head, and says yes.
+    /// Whether this copy has all changes that another one has. An unknown head counts as included.
     pub(crate) fn includes(&self, other: Head) -> bool {
         other.position.into_iter().chain(other.partial).all(|position| self.includes_position(position))
     }

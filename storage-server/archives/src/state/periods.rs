@@ -160,7 +160,7 @@ impl Periods {
         Self::of(self.all().chain([Period::instant(last_deletion.plus_ms(1))]))
     }
 
-    /// What they would be if their copy had made this rollback, and no change since.
+    /// Applies the rollback of another copy. Changes after the time of that rollback are dropped.
     pub(crate) fn rolled_back(&self, Rollback { at, to }: Rollback) -> Self {
         let earlier = self.shown().filter(|period| period.from < at).map(|period| period.ending(period.until.min(at)));
         let restored = self.is_visible(Some(to)).then_some(Period { from: at, until: OPEN });

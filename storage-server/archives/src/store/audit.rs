@@ -22,7 +22,7 @@ use super::{
 use crate::{
     layout::{DAMAGED, OBJECT, SEAL, object_names, sync_copy},
     object::read_entry,
-    state::{Change, Entry, Periods, State, Stored},
+    state::{Change, Entry, Periods, State, Stored, lost_records},
 };
 
 /// What is known of a copy apart from its inventory.
@@ -120,19 +120,22 @@ impl LockedCopy<'_> {
             changes.push(self.writer.next_head(self.store, &state, &changes));
         }
         changes.extend(self.writer.unrecorded_deletions.iter().filter(|name| !has_file(name)).cloned().map(Change::Delete));
+        changes.extend(self.writer.unrecorded_facts.iter().copied().map(Change::History));
         if vanished > 0 {
             let spares = state.catalogue().all().filter(|object| object.periods.is_spare()).map(|spare| spare.name());
             changes.extend(spares.filter(|name| !has_file(name)).map(Change::Delete));
         }
         if has_gaps {
-            error!(copy = %self.id, "the journal and its duplicate are damaged, showing the files that they lack");
-            // A journal that was rewritten without these files would let them expire.
-            sync_copy(folder)?;
+            error!(copy = %self.id, "journal and duplicate are damaged: deleted objects may be visible again, and missing ones unknown");
+            changes.push(Change::Put(lost_records(), Entry::without_hash(0)));
+            damaged.insert(lost_records());
         }
-        let may_record = has_gaps || changes.is_empty() || sync_copy(folder).is_ok();
+        // A journal with gaps that was rewritten without these files would let them expire.
+        let may_record = changes.is_empty() || sync_copy(folder).is_ok() || has_gaps;
         let saved = save(&inventories, &mut state, &changes, tails, may_record);
         if saved.is_complete {
             self.writer.unrecorded_deletions.clear();
+            self.writer.unrecorded_facts.clear();
         }
         self.writer.tails = saved.tails;
         self.writer.has_unsaved_findings = !saved.is_complete && !changes.is_empty();

@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     layout::{OBJECT, discard_unfinished_files, file_name, if_found, is_full, sync_copy},
-    state::{Change, Entry, Periods, Stored},
+    state::{Change, Entry, Fact, Periods, Stored},
 };
 
 pub(crate) enum Edit {
@@ -206,6 +206,10 @@ impl LockedCopy<'_> {
     }
 
     fn write(&mut self, steps: &Steps) -> io::Result<()> {
+        let is_new_lock = |change: &Change| matches!(change, Change::Put(name, _) if self.state.get(name).is_none());
+        if self.state.has_journal() && steps.ahead.is_empty() && matches!(&steps.behind[..], [only] if is_new_lock(only)) {
+            return self.write_lock(steps);
+        }
         self.record(&steps.ahead, Durability::Immediate)?;
         if !steps.renames.is_empty() || !self.state.has_journal() {
             self.rename_durably(&steps.renames)?;
@@ -220,11 +224,25 @@ impl LockedCopy<'_> {
         Ok(())
     }
 
+    /// A restore needs a lock, so a journal without room must not stop it. No other copy relies on its record.
+    fn write_lock(&mut self, steps: &Steps) -> io::Result<()> {
+        self.rename_durably(&steps.renames)?;
+        match self.record(&steps.behind, Durability::Immediate) {
+            Err(error) if is_full(&error) => Ok(()),
+            recorded => recorded,
+        }
+    }
+
     /// Only a removal frees space, so a full disk must not stop it.
     fn write_removals(&mut self, steps: &Steps) -> io::Result<()> {
         match self.record(&steps.ahead, Durability::Immediate) {
             Err(error) if is_full(&error) => {
-                self.writer.unrecorded_deletions.extend(steps.ahead.iter().filter_map(Change::object).cloned());
+                for change in &steps.ahead {
+                    match *change {
+                        Change::History(fact) => self.writer.unrecorded_facts.push(fact),
+                        _ => self.writer.unrecorded_deletions.extend(change.object().cloned()),
+                    }
+                }
             }
             recorded => recorded?,
         }
@@ -274,7 +292,9 @@ impl LockedCopy<'_> {
         }
         // The mirror may never have got an object that was damaged.
         let mut changed = steps.ahead.iter().chain(&steps.behind).filter_map(Change::object).chain(were_damaged);
-        if steps.advances || (!self.state.has_journal() && changed.any(Stored::may_be_lasting)) {
+        let moves_head =
+            steps.behind.iter().any(|change| matches!(change, Change::History(Fact::Head(head)) if head.is_settled()));
+        if moves_head || (!self.state.has_journal() && changed.any(Stored::may_be_lasting)) {
             self.store.note_change(self.id);
         }
     }

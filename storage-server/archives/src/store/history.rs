@@ -14,7 +14,7 @@ use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectKey};
 use tracing::info;
 
 use super::{ArchiveStore, Edit, LockedCopy, inventories::Writer};
-use crate::state::{Change, Fact, Head, Object, Periods, Position, Rollback, State, Stored};
+use crate::state::{Change, Fact, Head, History, Object, Periods, Position, Rollback, State, Stored};
 
 impl ArchiveStore {
     /// `None` if the copy has no journal.
@@ -24,7 +24,7 @@ impl ArchiveStore {
 
     /// Gives a repository a journal, unless it has one. No program from before feature level 7 may open the copy afterwards.
     #[doc(hidden)]
-    pub async fn keep_journal(&self, terms: &Terms) -> Result<(), ArchiveRefusal> {
+    pub async fn convert_to_journal(&self, terms: &Terms) -> Result<(), ArchiveRefusal> {
         let Terms { fence, trash_horizon, .. } = *terms;
         self.in_copy(terms.home.copy, move |copy| {
             if !copy.state.has_journal() {
@@ -125,7 +125,8 @@ impl LockedCopy<'_> {
             return self.rename(files.into_iter().map(|file| (file.name(), catalogue.in_trash(file, time).name())).collect());
         }
         let objects = files.into_iter().filter_map(|file| catalogue.get(file));
-        let edits = objects.map(|object| Edit::periods(object, object.periods.hidden(time).kept_after(terms.last_deletion)));
+        let floor = catalogue.expiry_floor(terms.last_deletion);
+        let edits = objects.map(|object| Edit::periods(object, object.periods.hidden(time).kept_after(floor)));
         self.commit(edits.chain([Edit::Advance]).collect())?;
         bursar_net::point!("repository.objects.renamed");
         Ok(())
@@ -134,10 +135,11 @@ impl LockedCopy<'_> {
     /// Shows exactly what was visible at `to`. It is one batch, so no client and no copy ever has a part of it.
     pub(crate) fn roll_back(&mut self, to: Timestamp, terms: &Terms, now: Timestamp) -> io::Result<()> {
         let at = self.time_of_change(terms, now);
+        let floor = self.catalogue().expiry_floor(terms.last_deletion);
         let mut edits = Vec::new();
         for object in self.catalogue().all().filter(|object| object.is_shared()) {
             if object.is_visible(None) && !object.is_visible(Some(to)) {
-                edits.push(Edit::periods(object, object.periods.hidden(at).kept_after(terms.last_deletion)));
+                edits.push(Edit::periods(object, object.periods.hidden(at).kept_after(floor)));
             } else if !object.is_visible(None) && object.is_visible(Some(to)) {
                 edits.push(Edit::periods(object, object.periods.shown_again(at)));
             }
@@ -150,7 +152,13 @@ impl LockedCopy<'_> {
     pub(crate) fn correct_times(&mut self, Correction { reported, at, .. }: Correction, terms: &Terms) -> io::Result<()> {
         let catalogue = self.catalogue();
         let objects = || catalogue.all().filter(|object| !object.file.is_lock());
-        let times: BTreeSet<_> = objects().flat_map(|object| object.periods.times()).chain([catalogue.latest]).collect();
+        let history = Vec::from_iter(self.state.history().into_iter().flat_map(History::facts));
+        let mut times: BTreeSet<_> = objects().flat_map(|object| object.periods.times()).chain([catalogue.latest]).collect();
+        for fact in &history {
+            if let Fact::Rollback(rollback) = fact {
+                times.extend([rollback.at, rollback.to]);
+            }
+        }
         if times.last() < Some(&reported) {
             return Ok(());
         }
@@ -164,6 +172,13 @@ impl LockedCopy<'_> {
         let mut edits = Vec::new();
         for object in objects().filter(|object| object.periods.times().any(|time| time > at)) {
             edits.push(Edit::periods(object, object.periods.corrected(correct).kept_after(terms.last_deletion)));
+        }
+        edits.push(Edit::fact(Fact::Reset));
+        for fact in history {
+            edits.push(Edit::fact(match fact {
+                Fact::Rollback(Rollback { at, to }) => Fact::Rollback(Rollback { at: correct(at), to: correct(to) }),
+                other => other,
+            }));
         }
         let ends = corrections.keys().next().zip(corrections.keys().next_back());
         edits.extend(ends.map(|(first, last)| Edit::fact(Fact::Corrected { first: *first, last: *last })));

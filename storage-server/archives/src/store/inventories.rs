@@ -15,7 +15,7 @@ use crate::{
     inventory::{Contents, InventoryFile, Tail, compaction_threshold, text_of, text_of_changes},
     layout::{incoming_name, sync_copy},
     object::is_damage,
-    state::{Change, Position, State},
+    state::{Change, Fact, Position, State},
 };
 
 /// An inventory file that has fallen behind is rewritten after one change for this many objects.
@@ -33,6 +33,8 @@ pub(super) struct Writer {
     pub(super) has_unsaved_findings: bool,
     /// Deletions for which neither disk had room.
     pub(super) unrecorded_deletions: BTreeSet<ObjectName>,
+    /// What explains those deletions to other copies.
+    pub(super) unrecorded_facts: Vec<Fact>,
     /// The last one that this process has made.
     pub(super) last_position: Option<Position>,
 }

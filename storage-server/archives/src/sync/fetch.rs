@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectInfo, ObjectName};
 
 use super::{
-    Mode, Peer, Replica, SyncError, Watch, changed,
+    Baseline, Mode, Peer, Replica, SyncError, changed,
     messages::Verdict,
     plan::{NewObject, Plan, Stage},
 };
@@ -23,23 +23,25 @@ use crate::{
 const ATTEMPTS_MAX: usize = 3;
 
 /// The objects that are in complete and synced parts.
-pub(super) struct Received {
+pub(super) struct ReceivedParts {
     pub(super) objects: Vec<ObjectInfo>,
     /// Their room, until an account has them.
     pub(super) reservation: Reservation,
 }
 
 impl Replica<'_> {
-    pub(super) async fn add(&self, peer: &mut Peer, watch: &mut Watch, stage: Stage) -> Result<(), SyncError> {
+    /// Returns the uploads that it could not fetch, because the peer has them damaged.
+    pub(super) async fn add(&self, peer: &mut Peer, baseline: &mut Baseline, stage: Stage) -> Result<Vec<Stored>, SyncError> {
         let Stage { extensions, fetches, mut lost } = stage;
         let mut fetches = fetches.into_iter();
         while let Some(page) = self.next_page(&mut fetches, |object| object.entry.size) {
-            lost.extend(self.fetch(peer, watch, page).await?);
+            lost.extend(self.fetch(peer, baseline, page).await?);
         }
         if extensions.is_empty() && lost.is_empty() {
-            return Ok(());
+            return Ok(Vec::new());
         }
-        let is_join = watch.mode == Mode::Join;
+        let uploads = lost.iter().filter_map(|new| Stored::parse(&new.name)).map(Stored::upload).collect();
+        let is_join = baseline.mode == Mode::Join;
         let record = move |copy: &mut LockedCopy<'_>| {
             // An object whose loss was accepted comes back only if it is intact.
             lost.retain(|new| !is_join || !Stored::parse(&new.name).is_some_and(|file| copy.state().has_given_up(file)));
@@ -51,7 +53,8 @@ impl Replica<'_> {
             }
             Ok(edits)
         };
-        Ok(self.commit(watch, record).await?)
+        self.commit(baseline, record).await?;
+        Ok(uploads)
     }
 
     /// The objects that are synced together.
@@ -69,18 +72,18 @@ impl Replica<'_> {
     }
 
     /// Returns the objects that have turned out to be damaged at the peer.
-    async fn fetch(&self, peer: &mut Peer, watch: &mut Watch, page: Vec<NewObject>) -> Result<Vec<NewObject>, SyncError> {
+    async fn fetch(&self, peer: &mut Peer, baseline: &mut Baseline, page: Vec<NewObject>) -> Result<Vec<NewObject>, SyncError> {
         let mut wanted: BTreeMap<_, _> = page.into_iter().map(|object| (object.name.clone(), object)).collect();
         let mut lost = Vec::new();
         for _ in 0..ATTEMPTS_MAX {
             let request = wanted.values().filter_map(NewObject::info).collect();
-            let Received { objects, reservation } = self.receive(peer, request, self.limits).await?;
+            let ReceivedParts { objects, reservation } = self.receive(peer, request, self.limits).await?;
             let mut edits = Vec::new();
             for object in objects {
                 let periods = wanted.remove(&object.name).and_then(|new| new.periods);
                 edits.push(Edit::Put(NewFile { file: file_name(PART, &object.name), object, periods }));
             }
-            self.commit(watch, move |_| Ok(edits)).await?;
+            self.commit(baseline, move |_| Ok(edits)).await?;
             drop(reservation);
             bursar_net::point!("mirror.objects.installed");
             self.store.note_usage(self.copy);
@@ -103,7 +106,12 @@ impl Replica<'_> {
     }
 
     /// Reads objects up to the first damaged one. The peer leaves out those that it does not have.
-    pub(super) async fn receive(&self, peer: &mut Peer, objects: Vec<ObjectInfo>, limits: Limits) -> Result<Received, SyncError> {
+    pub(super) async fn receive(
+        &self,
+        peer: &mut Peer,
+        objects: Vec<ObjectInfo>,
+        limits: Limits,
+    ) -> Result<ReceivedParts, SyncError> {
         let wanted = self.resume(objects).await?;
         let request = wanted.iter().map(|checksum| (checksum.info.clone(), checksum.bytes())).collect();
         let mut batch = self.begin_batch(wanted, limits).await?;
@@ -134,7 +142,7 @@ impl Replica<'_> {
         let objects = parts.objects().cloned().collect();
         self.store.run(move |_| Ok(parts.sync_or_remove()?)).await?;
         bursar_net::point!("mirror.objects.synced");
-        Ok(Received { objects, reservation })
+        Ok(ReceivedParts { objects, reservation })
     }
 
     /// Hashes the beginnings that an earlier attempt has left, and removes those that are of no use.

@@ -9,7 +9,7 @@
 
 use std::collections::BTreeSet;
 
-use bursar_protocol::{ObjectKey, ObjectName};
+use bursar_protocol::{OBJECT_BYTES_MAX, OBJECTS_MAX, ObjectKey, ObjectName};
 
 use super::Summary;
 use crate::{
@@ -18,6 +18,9 @@ use crate::{
     record::{fact_of, line},
     state::{Change, Fact, Head, History, Object, State, Stored},
 };
+
+/// No real history reaches it, and later positions cannot overflow.
+const NUMBER_MAX: u64 = u64::MAX / 2;
 
 pub(super) struct Offer {
     pub(super) summary: Summary,
@@ -30,7 +33,7 @@ pub(super) struct Offer {
 }
 
 /// The state of the copy that makes an offer.
-pub(super) struct Holdings<'h> {
+pub(super) struct OfferingCopy<'h> {
     pub(super) state: &'h State,
     pub(super) damaged: BTreeSet<ObjectName>,
 }
@@ -39,7 +42,7 @@ fn change_of(object: Object<'_>) -> Change {
     Change::Object(object.name(), object.entry, object.periods.clone())
 }
 
-impl Holdings<'_> {
+impl OfferingCopy<'_> {
     pub(super) fn changes(&self, caller: Head, wants_whole: bool) -> Vec<u8> {
         let state = self.state;
         let position = caller.position.filter(|_| !wants_whole);
@@ -119,11 +122,15 @@ impl Offer {
             return Some(());
         }
         match Change::parse(fact)? {
+            Change::Object(_, entry, _) | Change::Put(_, entry) if entry.hash.is_some() && entry.size > OBJECT_BYTES_MAX => {
+                return None;
+            }
+            Change::History(Fact::Head(head)) if head.position.is_some_and(|it| it.number > NUMBER_MAX) => return None,
             Change::Delete(name) => self.gone.push(Stored::parse(&name)?),
             Change::History(Fact::Reset) => self.is_whole = true,
             change => self.state.apply(&change),
         }
-        Some(())
+        (self.state.len() as u64 <= 2 * OBJECTS_MAX).then_some(())
     }
 
     pub(super) fn history(&self) -> &History {

@@ -14,7 +14,7 @@ use crate::{
     state::Head,
 };
 
-pub(crate) enum Reach {
+pub(crate) enum Transport {
     Local(ArchiveStore),
     /// The addresses are tried in their order.
     Remote {
@@ -25,7 +25,7 @@ pub(crate) enum Reach {
 }
 
 pub(crate) struct Peer {
-    reach: Reach,
+    transport: Transport,
     copy: CopyId,
     subject: Subject,
     bytes_per_second: Option<u64>,
@@ -39,14 +39,14 @@ pub(crate) enum Connection {
 }
 
 impl Peer {
-    pub(crate) fn new(reach: Reach, copy: CopyId, subject: Subject, bytes_per_second: Option<u64>) -> Self {
-        Self { reach, copy, subject, bytes_per_second, idle: IdleChannel::default() }
+    pub(crate) fn new(transport: Transport, copy: CopyId, subject: Subject, bytes_per_second: Option<u64>) -> Self {
+        Self { transport, copy, subject, bytes_per_second, idle: IdleChannel::default() }
     }
 
     pub(crate) async fn connect(&mut self) -> Result<Connection, ClientError> {
-        let (dialer, addresses, server) = match &self.reach {
-            Reach::Local(store) => return Ok(Connection::Local(store.clone())),
-            Reach::Remote { dialer, addresses, server } => (dialer, addresses, server),
+        let (dialer, addresses, server) = match &self.transport {
+            Transport::Local(store) => return Ok(Connection::Local(store.clone())),
+            Transport::Remote { dialer, addresses, server } => (dialer, addresses, server),
         };
         if let Some(channel) = self.idle.take() {
             return Ok(Connection::Remote(Box::new(channel)));
@@ -91,7 +91,7 @@ impl Peer {
     }
 
     /// Has a mirror make a pass.
-    pub(crate) async fn have_follow(&mut self) -> Result<Comparison, ClientError> {
+    pub(crate) async fn request_pass(&mut self) -> Result<Comparison, ClientError> {
         let Connection::Remote(mut channel) = self.call(Operation::Follow).await? else {
             return Err(malformed("a mirror is on another server").into());
         };
@@ -111,11 +111,11 @@ impl Peer {
     }
 
     async fn query<T: DeserializeOwned>(&mut self, operation: Operation) -> Result<T, ClientError> {
-        Ok(frame::decode(&self.offer(operation).await?)?)
+        Ok(frame::decode(&self.request(operation).await?)?)
     }
 
     /// The data of a response.
-    pub(super) async fn offer(&mut self, operation: Operation) -> Result<Vec<u8>, ClientError> {
+    pub(super) async fn request(&mut self, operation: Operation) -> Result<Vec<u8>, ClientError> {
         let mut channel = match self.call(operation.clone()).await? {
             Connection::Local(store) => return Ok(self.served(store).respond(operation).await?),
             Connection::Remote(channel) => channel,

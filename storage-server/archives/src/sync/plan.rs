@@ -11,7 +11,7 @@ use bursar_protocol::{ArchiveRefusal, ObjectInfo, ObjectKind, ObjectName};
 use super::{Mode, Retention, offer::Offer};
 use crate::{
     merge::check_same_repository,
-    state::{Change, Entry, Fact, Head, Object, Periods, Rollback, State, Stored, removal},
+    state::{Change, Entry, Fact, Head, Object, Periods, Rollback, State, Stored, lost_records, removal},
 };
 
 /// restic stores packs, then indexes, then snapshots. Locks come last.
@@ -43,7 +43,7 @@ pub(super) struct Plan {
     pub(super) endings: Vec<(Stored, Periods)>,
     /// Whether an ending takes a visible object.
     pub(super) hides_objects: bool,
-    /// The objects of an incoming copy that its source no longer has.
+    /// The objects of an incoming copy that its source no longer has, and [`lost_records`] once they are replaced.
     pub(super) removals: Vec<ObjectName>,
     /// The damaged objects whose loss was accepted for the peer.
     pub(super) losses: Vec<ObjectName>,
@@ -115,12 +115,16 @@ fn configurations(state: &State) -> Vec<ObjectInfo> {
 /// The rollbacks that a join must apply to `state`: the first that only `other` has made, and all later ones.
 ///
 /// Otherwise the join would undo them. But a backup that `state` has taken since can need any of its objects, and must not be lost.
+/// It is safe if `other` has it too, unless `other` has also missed a rollback.
 fn missed_rollbacks(state: &State, other: &State) -> Vec<Rollback> {
     let Some((own, of_other)) = state.history().zip(other.history()) else { return Vec::new() };
     let Some(first) = of_other.rollbacks.difference(&own.rollbacks).next() else { return Vec::new() };
     let rollbacks = Vec::from_iter(own.rollbacks.union(&of_other.rollbacks).filter(|rollback| *rollback >= first).copied());
-    let is_later = |object: Object<'_>| object.arrived() > first.at && other.catalogue().counterpart(object.file).is_none();
-    let are_possible = rollbacks.iter().all(|rollback| rollback.to >= own.horizon) && !shared(state).any(is_later);
+    let has_other_missed_none = own.rollbacks.is_subset(&of_other.rollbacks);
+    let is_safe = |object: Object<'_>| {
+        object.arrived() <= first.at || (has_other_missed_none && other.catalogue().counterpart(object.file).is_some())
+    };
+    let are_possible = rollbacks.iter().all(|rollback| rollback.to >= own.horizon) && shared(state).all(is_safe);
     if are_possible { rollbacks } else { Vec::new() }
 }
 
@@ -161,6 +165,8 @@ impl Planner<'_> {
         }
         if self.takes_locks {
             self.take_locks(&mut plan);
+        } else if offer.is_whole && offer.state.get(&lost_records()).is_none() && own.get(&lost_records()).is_some() {
+            plan.removals.push(lost_records());
         }
         plan.history = self.history();
         Ok(Some(plan))
@@ -179,7 +185,7 @@ impl Planner<'_> {
         let name = offered.name();
         let is_lost = offered.entry.hash.is_none() || self.offer.damaged.contains(&name);
         let horizon = self.retention.horizon.max(self.own.horizon());
-        let is_expired = periods.deleted().is_some_and(|deleted| deleted <= horizon) && self.mode != Mode::Replace;
+        let is_expired = offered.is_expired(horizon) && !periods.is_visible(None) && self.mode != Mode::Replace;
         if is_expired || periods.is_spare() {
             return;
         }

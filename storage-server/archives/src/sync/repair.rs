@@ -6,16 +6,16 @@ use bursar_domain::store_point::Quota;
 use bursar_macros::boxed;
 use bursar_protocol::{ObjectInfo, ObjectKey, ObjectName, PAGE_OBJECTS_MAX};
 
-use super::{Operation, Peer, Replica, SyncError, fetch::Received, messages::Verdict, offer::Offer};
+use super::{Operation, Peer, Replica, SyncError, fetch::ReceivedParts, messages::Verdict, offer::Offer};
 use crate::{
-    state::{Entry, Stored},
+    state::{Entry, Stored, lost_records},
     store::{Arrival, Limits},
 };
 
 #[derive(Default)]
 pub(crate) struct Repairs {
     pub(crate) repaired: Vec<ObjectName>,
-    /// Whether the peer lacks an object too. It does not count if the peer has given it up, because the next pass drops it then.
+    /// Whether the peer lacks an object too. What the next pass drops does not count: lost records, and objects that the peer has given up.
     pub(crate) is_stuck: bool,
 }
 
@@ -62,7 +62,8 @@ impl Replica<'_> {
                 useless.extend(round.useless);
             }
             let needs_repair = |file: Stored| !file.is_lock() && !offer.state.has_given_up(file);
-            repairs.is_stuck |= remaining.keys().any(|name| Stored::parse(name).is_none_or(needs_repair));
+            repairs.is_stuck |=
+                remaining.keys().any(|name| *name != lost_records() && Stored::parse(name).is_none_or(needs_repair));
         }
         Ok(repairs)
     }
@@ -90,12 +91,13 @@ impl Replica<'_> {
 
     async fn find(&self, peer: &mut Peer, damaged: &[(ObjectName, Entry)]) -> Result<Offer, SyncError> {
         let keys: BTreeSet<_> = damaged.iter().filter_map(|(name, _)| Some(Stored::parse(name)?.key)).collect();
-        Ok(Offer::parse(&peer.offer(Operation::Find(keys.into_iter().collect())).await?)?)
+        Ok(Offer::parse(&peer.request(Operation::Find(keys.into_iter().collect())).await?)?)
     }
 
-    async fn replace(&self, peer: &mut Peer, mut sources: Vec<(ObjectInfo, Arrival)>) -> Result<Round, SyncError> {
+    async fn replace(&self, peer: &mut Peer, mut sources: Vec<(ObjectInfo, Arrival)>) -> Result<RepairRound, SyncError> {
         let request = sources.iter().map(|(source, _)| source.clone()).collect();
-        let Received { objects, reservation } = self.receive(peer, request, Limits::of_transfer(Quota::Unlimited, 0)).await?;
+        let ReceivedParts { objects, reservation } =
+            self.receive(peer, request, Limits::of_transfer(Quota::Unlimited, 0)).await?;
         let arrived = Vec::from_iter(sources.extract_if(.., |(source, _)| objects.contains(source)));
         let attempted = Vec::from_iter(arrived.iter().map(|(source, arrival)| arrival.name(source).clone()));
         let repaired = self.store.in_copy(self.copy, move |copy| Ok(copy.install_parts(arrived)?)).await?;
@@ -106,11 +108,11 @@ impl Replica<'_> {
         if attempted.is_empty() && useless.is_empty() {
             return Err(super::changed().into());
         }
-        Ok(Round { attempted, repaired, useless })
+        Ok(RepairRound { attempted, repaired, useless })
     }
 }
 
-struct Round {
+struct RepairRound {
     /// The own objects whose replacement has arrived. A file with other contents can still be in its way.
     attempted: Vec<ObjectName>,
     repaired: Vec<ObjectName>,

@@ -5,7 +5,7 @@ use bursar_net::frame;
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectInfo, ObjectName};
 use serde::Serialize;
 
-use super::{Operation, Subject, Summary, messages::Verdict, offer::Holdings};
+use super::{Operation, Subject, Summary, messages::Verdict, offer::OfferingCopy};
 use crate::{
     ArchiveStore,
     copy::Outgoing,
@@ -20,8 +20,7 @@ pub(crate) struct Served {
     pub(crate) subject: Subject,
 }
 
-/// What is left of a leftover.
-enum Remains {
+enum LeftoverKind {
     Complete,
     /// That of a failed move.
     Incoming {
@@ -38,15 +37,15 @@ fn encode(value: &impl Serialize) -> Vec<u8> {
 impl Served {
     /// The data of the response to any operation except `Read` and `Follow`.
     pub(crate) async fn respond(&self, operation: Operation) -> Result<Vec<u8>, ArchiveRefusal> {
-        let store = match self.remains().await? {
-            Remains::Complete => self.store.clone(),
-            Remains::Incoming { has_journal: false } if matches!(operation, Operation::Compare { .. }) => {
+        let store = match self.leftover_kind().await? {
+            LeftoverKind::Complete => self.store.clone(),
+            LeftoverKind::Incoming { has_journal: false } if matches!(operation, Operation::Compare { .. }) => {
                 return Ok(encode(&None::<Summary>));
             }
-            Remains::Incoming { .. } => self.store.incoming(),
-            Remains::Vanished(state) => {
+            LeftoverKind::Incoming { .. } => self.store.incoming(),
+            LeftoverKind::Vanished(state) => {
                 let damaged = state.objects().map(|(name, _)| name).collect();
-                return describe(&Holdings { state: &state, damaged }, &operation);
+                return describe(&OfferingCopy { state: &state, damaged }, &operation);
             }
         };
         if let Operation::Verify(names) = operation {
@@ -56,29 +55,32 @@ impl Served {
         store
             .in_copy(self.copy, move |copy| {
                 prepare(copy, subject, &operation)?;
-                Ok(describe(&Holdings { state: copy.state(), damaged: copy.damaged_names() }, &operation)?)
+                Ok(describe(&OfferingCopy { state: copy.state(), damaged: copy.damaged_names() }, &operation)?)
             })
             .await
     }
 
     pub(crate) async fn outgoing(&self, wanted: Vec<(ObjectInfo, u64)>, pacer: Pacer) -> Result<Outgoing, ArchiveRefusal> {
-        let store =
-            if matches!(self.remains().await?, Remains::Incoming { .. }) { self.store.incoming() } else { self.store.clone() };
+        let store = if matches!(self.leftover_kind().await?, LeftoverKind::Incoming { .. }) {
+            self.store.incoming()
+        } else {
+            self.store.clone()
+        };
         Ok(Outgoing::paced(store, self.copy, wanted, pacer))
     }
 
-    async fn remains(&self) -> Result<Remains, ArchiveRefusal> {
+    async fn leftover_kind(&self) -> Result<LeftoverKind, ArchiveRefusal> {
         if !matches!(self.subject, Subject::Leftover { .. }) {
-            return Ok(Remains::Complete);
+            return Ok(LeftoverKind::Complete);
         }
         self.store
             .locked(self.copy, |lock| {
                 if lock.is_complete()? {
-                    return Ok(Remains::Complete);
+                    return Ok(LeftoverKind::Complete);
                 }
                 Ok(match lock.incoming_has_journal()? {
-                    Some(has_journal) => Remains::Incoming { has_journal },
-                    None => Remains::Vanished(Box::new(lock.duplicated_state()?)),
+                    Some(has_journal) => LeftoverKind::Incoming { has_journal },
+                    None => LeftoverKind::Vanished(Box::new(lock.duplicated_state()?)),
                 })
             })
             .await
@@ -121,12 +123,12 @@ fn prepare(copy: &mut LockedCopy<'_>, subject: Subject, operation: &Operation) -
     Ok(copy.make_journal_durable()?)
 }
 
-fn describe(holdings: &Holdings<'_>, operation: &Operation) -> Result<Vec<u8>, ArchiveRefusal> {
-    let state = holdings.state;
+fn describe(copy: &OfferingCopy<'_>, operation: &Operation) -> Result<Vec<u8>, ArchiveRefusal> {
+    let state = copy.state;
     match *operation {
         Operation::Compare { caller, .. } => Ok(encode(&state.has_journal().then(|| Summary::of(state, caller)))),
-        Operation::Changes { caller, wants_whole } => Ok(holdings.changes(caller, wants_whole)),
-        Operation::Find(ref keys) => Ok(holdings.with_keys(keys)),
+        Operation::Changes { caller, wants_whole } => Ok(copy.changes(caller, wants_whole)),
+        Operation::Find(ref keys) => Ok(copy.with_keys(keys)),
         Operation::Read(_) | Operation::Verify(_) | Operation::Follow => {
             Err(Code::ServerBusy.because("the copy cannot carry out this request"))
         }

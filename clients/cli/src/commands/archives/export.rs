@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use bursar_archives::{ExportError, Exported, export};
+use bursar_archives::{ExportError, Exported, export, has_damaged_journal};
 use bursar_net::{DiskVolumes, Folder, Volumes, shell::quoted_path};
 use bursar_wire::{sizes, times::timestamp, wording::counted};
 use clap::Args;
@@ -61,6 +61,10 @@ impl Export {
             Format::Json => output::json(&json!({ "objects": objects, "bytes": bytes, "damaged": damaged })),
             Format::Table => format!("exported {} ({}); next: {check}", counted(objects, "object"), sizes::display(bytes)),
         })?;
+        if has_damaged_journal(&*copy) {
+            let message = "The journal of the copy is damaged, so the export can lack objects, and can have deleted ones.";
+            return Err(Failure { details: damaged, ..Failure::new(Exit::Failed, message, check) });
+        }
         if damaged.is_empty() {
             return Ok(());
         }

@@ -33,6 +33,7 @@ const PREVIEW_TIMEOUT: Duration = Duration::from_secs(5);
 const SHORT_ID_DIGITS: usize = 8;
 
 #[derive(Args, Clone, Debug)]
+#[group(skip)]
 pub struct Rollback {
     /// Time to return to: RFC 3339, or an age such as 2h
     #[arg(long, value_name = "TIME", value_parser = parse_time, required_unless_present = "to_snapshot")]

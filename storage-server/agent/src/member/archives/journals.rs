@@ -33,7 +33,7 @@ pub(super) async fn convert(archives: &Archives, store: &ArchiveStore, terms: &T
     if archives.level.get() < Level::SEVENTH {
         return true;
     }
-    match store.keep_journal(terms).await {
+    match store.convert_to_journal(terms).await {
         Err(error) if !matches!(error.code, Code::ArchiveMoving | Code::ArchiveNotHere) => {
             warn!(copy = %terms.home.copy, %error, "cannot give a repository its journal");
             false

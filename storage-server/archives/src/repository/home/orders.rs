@@ -29,7 +29,7 @@ impl ArchiveStore {
     ) -> Result<Arc<Terms>, ArchiveRefusal> {
         let copy = terms.home.copy;
         if let Some(correction) = terms.correction {
-            self.keep_journal(&terms).await?;
+            self.convert_to_journal(&terms).await?;
             let ordered = Arc::clone(&terms);
             self.in_copy(copy, move |copy| {
                 copy.check_seal(ordered.fence)?;

@@ -16,7 +16,7 @@ async fn with_journals() -> Sites {
 }
 
 async fn convert(server: &Server) {
-    server.disk.store.keep_journal(&server.terms.of_copy(server.home()).unwrap()).await.unwrap();
+    server.disk.store.convert_to_journal(&server.terms.of_copy(server.home()).unwrap()).await.unwrap();
 }
 
 /// The objects that restic sees, without the locks.
@@ -78,7 +78,7 @@ async fn home_that_has_diverged_keeps_what_its_backups_may_need() {
         let mut sites = with_journals().await;
         let pruned = put(&sites.source, Data, "pruned", 10).await;
         let snapshot = revert_whole_machine(&mut sites, pruned).await;
-        put(&sites.source, kind, "of a new backup", 10).await;
+        put(&sites.source, kind, "new", 10).await;
 
         mirror(&sites).await;
 
@@ -154,10 +154,37 @@ async fn home_without_its_journals_gets_its_history_from_the_mirror() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn lost_records_are_damage_until_the_mirror_replaces_them() {
+    let mut sites = with_journals().await;
+    let kept = put(&sites.source, Data, "kept", 10).await;
+    delete(&sites.source, put(&sites.source, Index, "deleted", 10).await).await;
+    mirror(&sites).await;
+    sites.source.disk.damage(&journal(&sites.source), 40);
+    lose_duplicate_inventories(&mut sites.source);
+    assert_eq!(sites.source.damage().await, Some(Damage::Objects { count: 1, first: "journal".to_owned() }));
+
+    mirror(&sites).await;
+
+    assert_eq!((listed(&sites.source).await, sites.source.damage().await), (vec![kept], None));
+}
+
+#[tokio::test(start_paused = true)]
+async fn deletions_after_one_in_the_future_do_not_expire_together() {
+    let source = with_journals().await.source;
+    let ahead = Terms { last_deletion: source.clock.now().plus_ms(1_000_000), ..terms(HOME, Access::Backup) };
+    let ahead = source.terms.store(ahead).await.unwrap();
+    delete(&source, put(&source, Data, "first", 10).await).await;
+    let trash_horizon = source.disk.store.usage(&ahead).await.unwrap().last_deletion.unwrap();
+    delete(&source, put(&source, Data, "second", 10).await).await;
+
+    assert_eq!(source.disk.store.expire_trash(&Terms { trash_horizon, ..Terms::clone(&ahead) }).await.unwrap(), 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn mirror_that_lags_during_the_upgrade_brings_nothing_back() {
     let sites = repositories().await;
     let mut packs = Vec::new();
-    for name in ["expired before", "expired after", "in the trash", "kept"] {
+    for name in ["expired-before", "expired-after", "in-trash", "kept"] {
         packs.push(put(&sites.source, Data, name, 10).await);
     }
     sites.sync().await;
