@@ -81,7 +81,7 @@ impl<'f> Inventories<'f> {
         Self {
             copy,
             folder,
-            duplicates: store.0.open_duplicates.as_ref().and_then(|open| open().ok()),
+            duplicates: store.0.open_duplicates.as_ref().and_then(|open| open().or_else(|_| open()).ok()),
             duplicate_name: store.name_of(copy),
         }
     }

@@ -71,6 +71,9 @@ impl Gate {
         let mut last = None;
         loop {
             let page = move |_: &Self, copy: &mut LockedCopy<'_>, pass: Pass| {
+                if last.is_none() {
+                    copy.notice_vanished();
+                }
                 let packs = copy.catalogue().packs_after(last).filter(|pack| pack.is_visible(pass.at()));
                 Ok(Vec::from_iter(packs.take(PAGE_OBJECTS_MAX).map(|pack| (pack.file, pack.entry.size))))
             };
