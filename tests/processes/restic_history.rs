@@ -112,7 +112,7 @@ async fn former_home_does_not_undo_a_rollback() {
         if has_unmirrored_backup {
             laptop.vault.mirror("--mirror-rate 1KB");
             laptop.vault.offsite_server().kill();
-            assert_eq!(laptop.raw("laptop").put("data", &"more garbage".repeat(50_000)).await.1, 200);
+            assert_eq!(laptop.raw("laptop").put("data", &"more garbage".repeat(8_000)).await.1, 200);
             laptop.vault.offsite_server().start();
         }
         let lost = laptop.promote().await;

@@ -113,7 +113,8 @@ pub fn journals_keep_snapshots_trash_and_mirrors(release: &Release) {
         let raise = "bursar cluster raise-level --to newest --yes";
         until("the level is raised", async || fleet.shell.run(raise).status.success().then_some(())).await;
         until("both repositories and their mirrors have journals", async || {
-            (fleet.shell.output_of("find . -type f -name journal").lines().count() == 2 * DEVICES.len()).then_some(())
+            let journals = fleet.shell.output_of("grep -rl --include journal 'put config' disk-* || true");
+            (journals.lines().count() == 2 * DEVICES.len()).then_some(())
         })
         .await;
         for device in DEVICES {
