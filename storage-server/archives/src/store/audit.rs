@@ -118,6 +118,7 @@ impl LockedCopy<'_> {
         let shows_more = changes.iter().any(|change| shows_new_object(&state, change));
         if shows_more && state.head().position.is_some() {
             changes.push(self.writer.next_head(self.store, &state, &changes));
+            self.store.note_change(self.id);
         }
         changes.extend(self.writer.unrecorded_deletions.iter().filter(|name| !has_file(name)).cloned().map(Change::Delete));
         changes.extend(self.writer.unrecorded_facts.iter().copied().map(Change::History));

@@ -154,6 +154,19 @@ async fn home_without_its_journals_gets_its_history_from_the_mirror() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn put_without_its_record_starts_a_pass() {
+    let mut source = with_journals().await.source;
+    let pack = put(&source, Data, "pack", 10).await;
+    let earlier = fs::read(source.disk.path(&journal(&source))).unwrap();
+    let snapshot = put(&source, Snapshots, "unrecorded", 10).await;
+    fs::write(source.disk.path(&journal(&source)), earlier).unwrap();
+    lose_duplicate_inventories(&mut source);
+
+    assert_eq!(listed(&source).await, [pack, snapshot]);
+    assert!(has_written(&source).await);
+}
+
+#[tokio::test(start_paused = true)]
 async fn lost_records_are_damage_until_the_mirror_replaces_them() {
     let mut sites = with_journals().await;
     let kept = put(&sites.source, Data, "kept", 10).await;
