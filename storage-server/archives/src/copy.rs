@@ -141,7 +141,7 @@ pub async fn copy_with(
     copier.remove(OBJECT, listing.unreadable).await?;
     copier.copy_until_settled().await?;
     copier.source.seal().await?;
-    bursar_net::point!("archive.copy.sealed");
+    crate::points::source_sealed();
     let Pass { manifest, .. } = copier.pass(None).await?;
     if !manifest.intact.iter().all(|object| copier.present.contains_key(&object.name)) {
         return Err(inconsistent("the sealed source did not send all its objects".to_owned()));

@@ -28,6 +28,7 @@ mod mirror;
 mod object;
 mod own_files;
 mod pacer;
+mod points;
 mod record;
 mod replacement;
 mod repository;

@@ -436,6 +436,6 @@ fn finish(copy: &mut LockedCopy<'_>, plan: Plan, mut baseline: Baseline, retenti
         copy.end_run();
     }
     copy.commit(edits)?;
-    bursar_net::point!("mirror.objects.deleted");
+    crate::points::deletions_followed();
     Ok(Outcome::Done)
 }

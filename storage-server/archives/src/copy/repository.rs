@@ -50,7 +50,7 @@ pub(super) async fn copy(
         settling.end_pass(bytes)?;
     }
     source.seal().await?;
-    bursar_net::point!("archive.copy.sealed");
+    crate::points::source_sealed();
     replica.takes_locks = true;
     replica.sync(&mut source.peer, Mode::Replace).await?;
     repair(&replica, &mut source, on_damage).await?;

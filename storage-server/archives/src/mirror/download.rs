@@ -119,7 +119,7 @@ impl Linked {
             let objects: Vec<_> =
                 parts.objects().filter_map(|object| Some((object.clone(), arrivals.remove(&object.name)?))).collect();
             self.store().run(move |_| Ok(parts.sync_or_remove()?)).await?;
-            bursar_net::point!("mirror.objects.synced");
+            crate::points::parts_synced();
             let own = self.clone();
             let install = move |copy: &mut LockedCopy<'_>| {
                 let _until_counted = reservation;

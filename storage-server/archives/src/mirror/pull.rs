@@ -235,7 +235,7 @@ impl Pull {
                     copy.rename(trashed.into_iter().map(rename).collect())?;
                     copy.store.note_usage(copy.id);
                 }
-                bursar_net::point!("mirror.objects.deleted");
+                crate::points::deletions_followed();
                 Ok(())
             };
             self.own.change(delete).await?;

@@ -313,7 +313,7 @@ impl FileRename {
             }
             Purpose::Rename => {
                 folder.rename_new(from, to)?;
-                bursar_net::point!("repository.objects.renamed");
+                crate::points::visibility_changed();
             }
             Purpose::Remove => {
                 folder.rename_new(from, to)?;

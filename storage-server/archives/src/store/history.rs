@@ -128,7 +128,7 @@ impl LockedCopy<'_> {
         let floor = catalogue.expiry_floor(terms.last_deletion);
         let edits = objects.map(|object| Edit::periods(object, object.periods.hidden(time).kept_after(floor)));
         self.commit(edits.chain([Edit::Advance]).collect())?;
-        bursar_net::point!("repository.objects.renamed");
+        crate::points::visibility_changed();
         Ok(())
     }
 

@@ -166,7 +166,7 @@ impl LockedCopy<'_> {
             edits.push(edit(NewFile { file, object, periods: None }));
         }
         self.commit(edits)?;
-        bursar_net::point!("mirror.objects.installed");
+        crate::points::objects_installed();
         Ok(names)
     }
 }

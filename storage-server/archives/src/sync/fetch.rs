@@ -85,7 +85,7 @@ impl Replica<'_> {
             }
             self.commit(baseline, move |_| Ok(edits)).await?;
             drop(reservation);
-            bursar_net::point!("mirror.objects.installed");
+            crate::points::objects_installed();
             self.store.note_usage(self.copy);
 
             for (name, verdict) in peer.verify(wanted.keys().cloned().collect()).await? {
@@ -141,7 +141,7 @@ impl Replica<'_> {
         let (parts, reservation) = self.store.locked(self.copy, move |lock| Ok(batch.split_off(lock.folder()?))).await?;
         let objects = parts.objects().cloned().collect();
         self.store.run(move |_| Ok(parts.sync_or_remove()?)).await?;
-        bursar_net::point!("mirror.objects.synced");
+        crate::points::parts_synced();
         Ok(ReceivedParts { objects, reservation })
     }
 

@@ -32,7 +32,7 @@ impl ArchiveStore {
             copy.check_seal(ordered.fence)?;
             if copy.state().has_journal() {
                 copy.roll_back(to, &ordered, now)?;
-                bursar_net::point!("repository.rollback.renamed");
+                crate::points::rollback_batch_committed();
                 return Ok(Vec::new());
             }
             Ok(renames_of_rollback(copy.catalogue(), to, copy.time_of_change(&ordered, now)))
@@ -40,7 +40,7 @@ impl ArchiveStore {
         let renames = self.in_copy(copy, roll_back).await?;
         let rename = |copy: &mut LockedCopy<'_>, renames| {
             copy.rename(renames)?;
-            bursar_net::point!("repository.rollback.renamed");
+            crate::points::rollback_batch_committed();
             Ok(())
         };
         self.change_in_batches(&terms, renames, rename).await?;
