@@ -16,6 +16,8 @@ from processes import TIMEOUT_SECONDS, wait_for
 from provider import CLIENT_ID, CLIENT_SECRET, NAME
 
 CONFIRMATION_SECONDS = 10
+# An open page reconnects to the event stream. That can happen after its user has lost the roles, and before the session has ended.
+LOST_ACCESS = "status of 401|status of 403.*/api/v1/events"
 BOB = "7f3a-bob"
 
 
@@ -171,7 +173,7 @@ def test_console_tests_the_provider(fleet, provider, open_console):
 def test_changed_groups_reach_tokens_in_time(fleet, provider, visitor):
     confirm_often(fleet)
     bob = sign_in(visitor())
-    bob.allow_errors("status of 401")
+    bob.allow_errors(LOST_ACCESS)
     token = token_of(bob)
     assert get(fleet, token, "upgrades").status_code == 200
 
@@ -203,7 +205,7 @@ def test_rotated_keys_need_no_restart(fleet, provider, visitor):
 def test_local_users_remain_while_the_provider_is_down(fleet, provider, visitor):
     confirm_often(fleet)
     bob = sign_in(visitor())
-    bob.allow_errors("status of 401")
+    bob.allow_errors(LOST_ACCESS)
     token = token_of(bob)
 
     provider.control(is_down=True)
