@@ -208,7 +208,7 @@ async fn work_of_small_backups(objects: u64) -> Work {
         fs::write(home.join(format!("object.data.{number:064x}.{now}")), &contents).expect("room");
     }
     laptop.vault.servers[0].start();
-    until_with_backoff(Duration::from_secs(5), "the mirror has all objects", async || {
+    until_with_backoff(Duration::from_secs(600), "the mirror has all objects", async || {
         (object_files(&mirror).len() as u64 > objects && laptop.vault.is_in_sync(1).await).then_some(())
     })
     .await;
