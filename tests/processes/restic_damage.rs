@@ -169,17 +169,6 @@ impl Laptop {
         }
     }
 
-    async fn follow_the_alert_of_the_mirror(&self) {
-        until("only the mirror is damaged", async || self.archive().await.damage.is_none().then_some(())).await;
-        let accept = "bursar archive accept-loss id:2";
-        until("the mirror has its alert", async || {
-            let alert = self.firing_alert("archive_damaged").await?;
-            self.shell.output_of(&format!("bursar alert show {}", alert.id)).contains(accept).then_some(())
-        })
-        .await;
-        self.succeed_at_once(&format!("{accept} --yes"));
-    }
-
     async fn give_up_largest_pack(&self) {
         Harm::Missing.strike(&File::Pack.in_directory(&self.home_directory().await));
         self.run_at_once("bursar archive verify laptop");
@@ -377,7 +366,7 @@ async fn first_restore_uses_the_mirror_for_each_kind_of_damage() {
     restore_with_a_mirror(&[File::Config, File::Key, File::Index, File::Snapshot, File::Pack], &HARMS).await;
 }
 
-/// The alert of the home comes first, and the mirror then keeps the damaged pack in its trash.
+/// The journal of the home tells the mirror that the loss was accepted.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs a current restic"]
 async fn damage_in_both_copies_is_ended() {
@@ -393,7 +382,6 @@ async fn damage_in_both_copies_is_ended() {
     {
         laptop.succeed_at_once(command);
     }
-    laptop.follow_the_alert_of_the_mirror().await;
     laptop.vault.until_mirrored(1).await;
     laptop.until_healed().await;
 }
