@@ -189,7 +189,7 @@ impl Work {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: runs in make test-full"]
-async fn mirroring_a_small_backup_moves_no_more_bytes_among_more_objects() {
+async fn small_backup_moves_no_more_bytes_among_more_objects() {
     let few = work_of_small_backups(5_000).await;
     let many = work_of_small_backups(50_000).await;
     let ratio = many.bytes as f64 / few.bytes as f64;
