@@ -49,9 +49,9 @@ simulate: ## Simulate one fleet for each seed (SEEDS=0..20)
 	BURSAR_TEST_SCALE=full scripts/test simulations --no-run
 	$${CARGO_TARGET_DIR:-target}/simulation/bursar-simulate sweep --seeds $(SEEDS) --jobs $(JOBS) --all
 
-SOAK_TESTS ?= soak:: large_state:: many_servers::goals archive_balance:: archive_kills::
+SOAK_TESTS ?= soak:: large_state:: large_repositories:: many_servers::goals archive_balance:: archive_kills::
 
-soak: build ## Measure 30 minutes of load, a restart with a million records, large fleets and moves of archives (SOAK_* set the tests and sizes)
+soak: build ## Measure 30 minutes of load, a restart with a million records, large repositories, large fleets and moves of archives (SOAK_* set the tests and sizes)
 	ulimit -n "$$(ulimit -Hn)" && SOAK_PROGRAM=$${CARGO_TARGET_DIR:-target}/release/bursar \
 	    BURSAR_TEST_SCALE=full cargo test --locked -p bursar -p bursar-test-features --test processes -- --ignored --nocapture --test-threads 1 $(SOAK_TESTS)
 

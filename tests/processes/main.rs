@@ -36,6 +36,7 @@ mod install_manual;
 mod integrations;
 mod interrupted_setup;
 mod joining_refused;
+mod large_repositories;
 mod large_state;
 mod leadership_transfer;
 mod limits;

@@ -1,8 +1,7 @@
-//! What mirrors cost: the speed of a first copy over a long link, and the work of mirrors that are idle or follow a small backup.
+//! What mirrors cost: the speed of a first copy over a long link, and the work of idle mirrors.
 
 use std::{fs, mem::MaybeUninit, os::fd::OwnedFd, time::Duration};
 
-use bursar_net::{SystemClock, WallClock};
 use bursar_testing::{scaled, until_with_backoff};
 use bursar_wire::{
     archives::{Archive, TicketAccess},
@@ -16,9 +15,8 @@ use crate::support::{
     Fleet, TIMEOUT,
     archives::{Vault, connect, create_archive, fill, list, put},
     measurement::setting,
-    mirrors::{have_same_objects, object_files, snapshots_in},
+    mirrors::have_same_objects,
     network::Network,
-    restic::Laptop,
     storage::StorageServer,
     until,
 };
@@ -160,68 +158,4 @@ async fn idle_mirrors_cause_no_log_entries_and_no_scans() {
     put(&mut connect(&vault.client, 1, TicketAccess::Backup).await, "new", 1).await.expect("the object is stored");
     assert!(visits.count() > 0, "the test can see a visit");
     vault.until_mirrored(1).await;
-}
-
-/// What the servers have read and written, on their disks and on the network, and their time on the processor.
-#[derive(Clone, Copy, Debug)]
-struct Work {
-    bytes: u64,
-    cpu: Duration,
-}
-
-impl Work {
-    fn of(servers: &[StorageServer]) -> Self {
-        let mut work = Self { bytes: 0, cpu: Duration::ZERO };
-        for server in servers {
-            let read = |file: &str| fs::read_to_string(format!("/proc/{}/{file}", server.pid())).expect("the server runs");
-            let number = |text: &str| text.parse::<u64>().expect("a number");
-            work.bytes += read("io").split_whitespace().skip(1).step_by(2).take(2).map(number).sum::<u64>();
-            let ticks: u64 = read("stat").rsplit(") ").next().expect("a name").split(' ').skip(11).take(2).map(number).sum();
-            work.cpu += Duration::from_millis(10 * ticks);
-        }
-        work
-    }
-
-    fn since(self, earlier: Self) -> Self {
-        Self { bytes: self.bytes - earlier.bytes, cpu: self.cpu - earlier.cpu }
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow: runs in make test-full"]
-async fn small_backup_moves_no_more_bytes_among_more_objects() {
-    let few = work_of_small_backups(5_000).await;
-    let many = work_of_small_backups(50_000).await;
-    let ratio = many.bytes as f64 / few.bytes as f64;
-    println!("ten backups of 600 bytes with their passes: {few:?} among 5,000 objects, {many:?} among 50,000; ratio {ratio:.2}");
-    assert!(ratio <= 1.2, "the ratio is {ratio:.2}");
-}
-
-async fn work_of_small_backups(objects: u64) -> Work {
-    let (mut laptop, [home, mirror]) = Laptop::mirrored(1).await;
-    laptop.vault.servers[0].kill();
-    let pack = object_files(&home).into_iter().min_by_key(|file| fs::metadata(home.join(file)).expect("a file").len());
-    let contents = fs::read(home.join(pack.expect("an object"))).expect("its file");
-    // The server takes them for packs whose records a crash has lost.
-    let now = SystemClock.now_unix_ms();
-    for number in 0..objects {
-        fs::write(home.join(format!("object.data.{number:064x}.{now}")), &contents).expect("room");
-    }
-    laptop.vault.servers[0].start();
-    until_with_backoff(Duration::from_secs(600), "the mirror has all objects", async || {
-        (object_files(&mirror).len() as u64 > objects && laptop.vault.is_in_sync(1).await).then_some(())
-    })
-    .await;
-
-    let raw = laptop.raw("laptop");
-    let before = Work::of(&laptop.vault.servers);
-    for round in 0..10 {
-        for kind in ["data", "index", "snapshots"] {
-            assert_eq!(raw.put(kind, &format!("{round:200}")).await.1, 200);
-        }
-        let (last, _) = raw.put("snapshots", &format!("last of {round}")).await;
-        let id = last.rsplit('/').next().expect("an ID");
-        until("the mirror has the backup", async || snapshots_in(&mirror).contains(id).then_some(())).await;
-    }
-    Work::of(&laptop.vault.servers).since(before)
 }

@@ -136,6 +136,7 @@ releases! {
         repositories::new_backup_reaches_the_mirror,
         repositories::rollback_restores_pruned_snapshots,
         repositories::journals_keep_snapshots_trash_and_mirrors,
+        repositories::bare_disk_is_recovered_with_and_without_bursar,
         repositories::trash_expires_and_snapshots_stay,
     ],
 }

@@ -45,9 +45,14 @@ async fn page_works_as_written() {
     manual.shell.export(&format!("export ARCHIVE=\"$(echo {}/*/)\"", vault.directories[&1].display()));
     manual.run_section(PAGE, "Recover from a bare disk");
     assert_eq!(manual.shell.output_of(dump), "first\n");
-    let (_, without_bursar) = sections(PAGE).into_iter().find(|(heading, _)| *heading == "Without Bursar").expect("a section");
-    manual.shell.output_of(&format!("set -e\n{}", fences(&without_bursar)[0].1));
+    manual.shell.output_of(&format!("set -e\n{}", shell_loop()));
     assert_eq!(manual.shell.output_of(dump), "first\n");
+}
+
+/// The commands of the manual that turn `$ARCHIVE` into the plain repository `repository`, and check that.
+pub fn shell_loop() -> String {
+    let (_, without_bursar) = sections(PAGE).into_iter().find(|(heading, _)| *heading == "Without Bursar").expect("a section");
+    fences(&without_bursar).remove(0).1
 }
 
 #[tokio::test(flavor = "multi_thread")]

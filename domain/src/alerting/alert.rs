@@ -41,8 +41,8 @@ pub use reason::Reason;
 pub(crate) use update::{
     ARCHIVE_KINDS, archive_changed, archives_changed, authority_changed, backups_changed, certificates_changed, channel_changed,
     device_group_changed, growth_changed, identity_provider_changed, lockouts_changed, mirrors_changed, nodes_changed,
-    raise_incident, repository_changed, server_changed, server_changed_in, space_changed, store_point_changed,
-    unknown_copies_changed, upgrade_changed,
+    object_limit_changed, raise_incident, repository_changed, server_changed, server_changed_in, space_changed,
+    store_point_changed, unknown_copies_changed, upgrade_changed,
 };
 
 /// The maximum number of alerts in one command.

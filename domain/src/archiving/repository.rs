@@ -73,8 +73,10 @@ pub use trash::{Batch, Rollback, Trash};
 pub(crate) use usage::record_usage;
 pub use usage::{Reporter, Usage};
 
-/// The maximum number of locks. So much of the [limit of objects](archive::OBJECTS_MAX) is reserved for locks and indexes.
+/// The maximum number of locks. So much of the [limit of objects](OBJECTS_MAX) is reserved for locks and indexes.
 pub const LOCKS_MAX: u64 = 1_000;
+/// The maximum number of objects, including the trash. Below level 7, it is [that of other archives](archive::OBJECTS_MAX).
+pub const OBJECTS_MAX: u64 = 5_000_000 + LOCKS_MAX;
 
 /// What an archive has in addition if its format is `restic`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

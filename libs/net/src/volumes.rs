@@ -57,6 +57,12 @@ pub trait Folder: Send {
     /// Renames a file. An existing file with the new name is replaced atomically.
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
 
+    /// Like [`rename`](Self::rename), but either name can begin with a subdirectory, as in `directory/file`. The change is durable
+    /// after both directories are synced.
+    fn move_file(&self, _from: &str, _to: &str) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     /// Makes created, renamed and removed entries durable.
     fn sync(&self) -> io::Result<()>;
 

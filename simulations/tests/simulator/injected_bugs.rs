@@ -24,6 +24,8 @@ fn patch_applies_to_the_present_source() {
 fn patch_contains_exactly_the_known_bugs() {
     let added = PATCH.lines().filter(|line| line.starts_with('+'));
     let names = added.flat_map(|line| line.split("injected(\"").skip(1)).filter_map(|rest| rest.split('"').next());
+    // `scripts/injected-bugs model` takes the names of the others from the patch.
+    let names = names.filter(|name| !name.starts_with("model-"));
     let known: BTreeSet<&str> = INJECTED_BUGS.iter().map(|bug| bug.name).collect();
     assert_eq!(names.collect::<BTreeSet<_>>(), known);
     assert_eq!(known.len(), INJECTED_BUGS.len(), "names are unique");

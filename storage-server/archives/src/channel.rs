@@ -9,12 +9,12 @@ use bytes::Bytes;
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::{CHUNK_BYTES, ClientError, copy::Piece, store::Removals};
+use crate::{CHUNK_BYTES, ClientError, copy::Piece, state::MIRRORED_OBJECTS_MAX, store::Removals};
 
 /// Fits a page of objects with the longest names.
 pub(crate) const FRAME_BYTES_MAX: usize = 256 << 10;
-/// Several times what the lines for all objects of a full repository take.
-const RECORDS_BYTES_MAX: usize = OBJECTS_MAX as usize * 1_024;
+/// The line for an object has about 190 bytes, and that for its damage 100.
+const RECORDS_BYTES_MAX: usize = MIRRORED_OBJECTS_MAX as usize * 400;
 pub(crate) const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a peer may take for its next frame, or to receive [`DATA_BYTES_MAX`].
 pub(crate) const FRAME_TIMEOUT: Duration = Duration::from_secs(60);
@@ -293,7 +293,7 @@ impl Receiver {
 
     pub(crate) async fn listing(&mut self) -> Result<Listing, ClientError> {
         let mut listing = Listing::default();
-        while (listing.objects.len() + listing.unreadable.len()) as u64 <= OBJECTS_MAX {
+        while (listing.objects.len() + listing.unreadable.len()) as u64 <= MIRRORED_OBJECTS_MAX {
             match self.response().await? {
                 Frame::Message(ArchiveResponse::Page(page)) => {
                     listing.objects.extend(page.objects);
@@ -305,6 +305,6 @@ impl Receiver {
                 _ => return Err(malformed("expected a sorted listing").into()),
             }
         }
-        Err(malformed(&format!("the listing has more than {OBJECTS_MAX} objects")).into())
+        Err(malformed(&format!("the listing has more than {MIRRORED_OBJECTS_MAX} objects")).into())
     }
 }

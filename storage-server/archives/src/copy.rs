@@ -26,10 +26,10 @@ use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Listing, Objec
 use crate::{
     ArchiveStore, ClientError,
     channel::malformed,
-    inventory::{InventoryFile, text_of},
     layout::{self, OBJECT, PART, file_name, if_found, incoming_name, object_names},
     object::{Checksum, ObjectReader},
     pacer::Pacer,
+    record_file::RecordFile,
     state::{Head, State},
     store::{CopyLock, Limits, Reservation, StoreError},
 };
@@ -179,9 +179,9 @@ fn finish(lock: &CopyLock, state: State) -> Result<(), StoreError> {
     let root = lock.store.root()?;
     let folder = root.open(&incoming_name(lock.id))?;
     // The cleanup relies on it: without an entry, an object that vanishes would count as deleted.
-    let file = InventoryFile::own(&*folder, false);
+    let file = RecordFile::own(&*folder, false);
     // Both steps can sync the directory, which has the new names of all objects.
-    let synced = file.write(&text_of(&state)).and_then(|written| file.sync(written)).inspect_err(|_| discard(lock, &*root))?;
+    let synced = file.write(&state).and_then(|written| file.sync(written)).inspect_err(|_| discard(lock, &*root))?;
     lock.rename_incoming()?;
     lock.complete(state, synced);
     Ok(())
@@ -334,7 +334,7 @@ impl Copier<'_> {
         let mut download = self.source.read(request).await?;
         let mut chunk = download.next().await?;
         while let Some(pieces) = chunk {
-            let write = target.locked(copy, move |lock| Ok(batch.write(lock, pieces)?.map(|()| batch)));
+            let write = target.locked(copy, move |lock| Ok(batch.write(lock.id, pieces)?.map(|()| batch)));
             let (written, received) = tokio::join!(biased; write, download.next());
             batch = match written? {
                 Ok(batch) => batch,

@@ -20,23 +20,20 @@
 //! A crash can tear only the last batch. An invalid line before that is damage, and the other lines are all that is left.
 
 use crate::{
-    inventory::{Contents, Tail, compaction_threshold},
     record::{fact_of, line},
+    record_file::{Contents, Tail},
     state::{Change, Fact, State},
 };
 
 const FORMAT: &str = "bursar journal 1";
-/// A change can have a `commit` of its own.
-const LINES_PER_CHANGE: u64 = 2;
 
-/// The contents of a new file.
-pub(crate) fn checkpoint(state: &State) -> String {
-    let mut text = line(FORMAT);
+/// The lines of a new file.
+pub(crate) fn checkpoint(state: &State) -> impl Iterator<Item = String> {
     let facts = state.history().into_iter().flat_map(|history| history.facts());
     let history = [Fact::Reset].into_iter().chain(facts).chain([Fact::Head(state.head())]).map(Change::History);
     let changes = state.objects_as_changes().chain(state.seal.map(Change::Seal)).chain(state.removals_as_changes());
-    text.extend(changes.chain([Change::Latest(state.catalogue().latest)]).chain(history).map(|change| change.line()));
-    text + &line(&format!("commit 0 {}", state.version))
+    let lines = changes.chain([Change::Latest(state.catalogue().latest)]).chain(history).map(|change| change.line());
+    [line(FORMAT)].into_iter().chain(lines).chain([line(&format!("commit 0 {}", state.version))])
 }
 
 /// The lines for changes that have led to this version.
@@ -49,7 +46,8 @@ pub(crate) struct Parser {
     state: State,
     /// The changes since the last intact batch.
     pending: Vec<Change>,
-    lines: u64,
+    /// Whether the state comes from another file, and already has the current batch.
+    is_skipping: bool,
     /// Whether any line has shown that the file is a journal.
     is_journal: bool,
     has_checkpoint: bool,
@@ -63,7 +61,7 @@ impl Default for Parser {
         Self {
             state: State::with_history(),
             pending: Vec::new(),
-            lines: 0,
+            is_skipping: false,
             is_journal: false,
             has_checkpoint: false,
             has_invalid_line: false,
@@ -73,9 +71,16 @@ impl Default for Parser {
 }
 
 impl Parser {
+    /// Reads only the batches that follow a state, so damage before them does not matter.
+    pub(crate) fn after(state: State) -> Self {
+        Self { state, is_skipping: true, is_journal: true, has_checkpoint: true, ..Self::default() }
+    }
+
     pub(crate) fn push(&mut self, line: &[u8]) {
-        self.lines += 1;
-        if fact_of(line).and_then(|fact| self.push_fact(fact)).is_none() {
+        if self.is_skipping {
+            let versions = fact_of(line).and_then(|fact| fact.strip_prefix("commit ")?.split_once(' '));
+            self.is_skipping = versions.is_none_or(|(_, after)| after.parse() != Ok(self.state.version));
+        } else if fact_of(line).and_then(|fact| self.push_fact(fact)).is_none() {
             self.has_invalid_line = true;
         }
     }
@@ -107,22 +112,20 @@ impl Parser {
         self.has_checkpoint = true;
     }
 
-    /// `end` is the size of the file, if its last line is complete.
-    pub(crate) fn finish(mut self, end: Option<u64>) -> Contents {
+    /// `end` is that of the file, if its last line is complete.
+    pub(crate) fn finish(mut self, end: Option<Tail>) -> Contents {
         if !self.is_journal {
             return Contents::default();
         }
-        let has_gaps = self.damaged_until.is_some() || !self.has_checkpoint;
+        let has_gaps = self.damaged_until.is_some() || !self.has_checkpoint || self.is_skipping;
         if has_gaps {
             self.pending.iter().for_each(|change| self.state.apply(change));
             // No position describes what is left.
             self.state.apply(&Change::History(Fact::Reset));
             self.state.version = self.damaged_until.unwrap_or(0);
         }
-        self.state.shrink_to_fit();
         let is_whole = !has_gaps && !self.has_invalid_line && self.pending.is_empty();
-        let is_compact = self.lines <= LINES_PER_CHANGE * compaction_threshold(self.state.weight() as u64);
-        Contents { tail: end.filter(|_| is_whole && is_compact).map(Tail::at), state: self.state, has_gaps }
+        Contents { tail: end.filter(|end| is_whole && end.is_compact(&self.state)), state: self.state, has_gaps }
     }
 }
 
@@ -133,6 +136,10 @@ mod tests {
 
     use super::*;
     use crate::state::{Entry, Head, Periods, Position, Stored};
+
+    fn checkpoint(state: &State) -> String {
+        super::checkpoint(state).collect()
+    }
 
     /// With a checkpoint and three batches, and the state after each.
     fn a_journal() -> (String, Vec<String>) {
@@ -156,7 +163,7 @@ mod tests {
         let mut lines = text.split(|byte| *byte == b'\n');
         let rest = lines.next_back().unwrap_or_default();
         lines.for_each(|line| parser.push(line));
-        parser.finish(rest.is_empty().then_some(text.len() as u64))
+        parser.finish(rest.is_empty().then(Tail::default))
     }
 
     #[test]

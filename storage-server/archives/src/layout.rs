@@ -2,11 +2,13 @@
 //!
 //! ```text
 //! <copy>/object.<name>             an object
+//! <copy>/shard.<byte>/object.…     an object of a large repository
 //! <copy>/journal                   the objects that the copy of a repository must hold, and their history
+//! <copy>/format.journal            empty: the copy has had a journal, so the names of its files do not show its trash
 //! <copy>/inventory                 the objects that a copy without a journal must hold
 //! <copy>/label                     the device that it belongs to
 //! <copy>/damaged.<name>            empty: the object was found damaged
-//! <copy>/lost.<name>               what is left of an object whose loss an operator has accepted
+//! <copy>/lost.<name>               what is left of an object after an accepted loss, or a file that was in the way of its repair
 //! <copy>/seal.<generation>         empty: a move has sealed the copy
 //! <copy>/upload.<anything>         temporary
 //! <copy>/part.<name>               the beginning of an object from another copy
@@ -28,9 +30,13 @@ use bursar_net::Folder;
 use bursar_protocol::ObjectName;
 use tracing::warn;
 
+use crate::shards::Shard;
+
 pub(crate) const OBJECT: &str = "object.";
 pub(crate) const INVENTORY: &str = "inventory";
 pub(crate) const JOURNAL: &str = "journal";
+pub(crate) const JOURNAL_MARKER: &str = "format.journal";
+pub(crate) const SHARD: &str = "shard.";
 pub(crate) const LABEL: &str = "label";
 pub(crate) const DAMAGED: &str = "damaged.";
 pub(crate) const LOST: &str = "lost.";
@@ -50,7 +56,7 @@ pub(crate) fn incoming_name(copy: CopyId) -> String {
     format!("{copy}{INCOMING}")
 }
 
-/// The names of the objects that have a file with this prefix, sorted.
+/// The names of the objects that have a file with this prefix, sorted. It does not look into [shards](crate::shards).
 pub(crate) fn object_names(folder: &dyn Folder, prefix: &str) -> io::Result<Vec<ObjectName>> {
     Ok(folder.names(prefix)?.into_iter().filter_map(|name| ObjectName::parse(name.strip_prefix(prefix)?).ok()).collect())
 }
@@ -84,10 +90,15 @@ pub(crate) fn sync_copy(folder: &dyn Folder) -> io::Result<()> {
     folder.sync().inspect_err(|_| discard_unfinished_files(folder))
 }
 
-/// A failed sync of the directory can have lost the names of these files, so none of them may become an object.
+/// A failed sync of the directory can have lost the names of these files, so none of them may become an object. Nor may a new
+/// shard get one.
 pub(crate) fn discard_unfinished_files(folder: &dyn Folder) {
-    for name in [UPLOAD, PART].into_iter().flat_map(|prefix| folder.names(prefix).unwrap_or_default()) {
-        let _ = folder.remove(&name);
+    for name in folder.names("").unwrap_or_default() {
+        if name.starts_with(UPLOAD) || name.starts_with(PART) {
+            let _ = folder.remove(&name);
+        } else if Shard::parse(&name).is_some() {
+            let _only_if_it_is_empty = folder.remove_empty(&name);
+        }
     }
 }
 
@@ -113,17 +124,26 @@ pub(crate) fn remove_deleted(root: &dyn Folder, copy: CopyId) -> io::Result<()> 
     remove_incoming_name_again(root, copy)?;
     // A killed process may have left the rename unsynced. The copy must not come back without a part of its objects.
     root.sync()?;
-    let mut has_foreign = false;
+    if remove_own_files(&*folder)? { root.remove_empty(&deleted) } else { keep_foreign(root, copy, &deleted) }
+}
+
+/// Returns whether the directory is empty afterwards.
+fn remove_own_files(folder: &dyn Folder) -> io::Result<bool> {
+    let mut is_empty = true;
     for name in folder.names("")? {
-        let is_own = [INVENTORY, JOURNAL, LABEL].contains(&name.strip_suffix(REPLACEMENT).unwrap_or(&name))
+        if Shard::parse(&name).is_some() && remove_own_files(&*folder.open(&name)?)? {
+            folder.remove_empty(&name)?;
+            continue;
+        }
+        let is_own = [INVENTORY, JOURNAL, JOURNAL_MARKER, LABEL].contains(&name.strip_suffix(REPLACEMENT).unwrap_or(&name))
             || OWN_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
         match is_own.then(|| folder.remove(&name)) {
             Some(Ok(())) => {}
             Some(Err(error)) if folder.open(&name).is_err() => return Err(error),
-            _ => has_foreign = true,
+            _ => is_empty = false,
         }
     }
-    if has_foreign { keep_foreign(root, copy, &deleted) } else { root.remove_empty(&deleted) }
+    Ok(is_empty)
 }
 
 /// A failed sync drops the rename of a discarded copy, which cannot be undone. The disk then keeps its former name although no

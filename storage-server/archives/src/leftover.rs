@@ -16,10 +16,10 @@ use crate::{
     ArchiveStore, ClientError, Source,
     channel::malformed,
     copy::{Piece, SourceClient},
-    layout::{OBJECT, if_found, incoming_name, object_names},
+    layout::{if_found, incoming_name},
     replacement::replacements,
     state::{Entry, Head, State},
-    store::{Arrival, Author, CopyListing, Limits},
+    store::{Arrival, Author, CopyListing, Limits, SectionReader},
     sync::Replica,
 };
 
@@ -76,16 +76,18 @@ fn with_known_hashes(Listing { mut objects, unreadable }: Listing, state: &State
 #[boxed]
 pub async fn read_back(pair: Pair, home: Source, leftover: &ArchiveStore) -> Result<(), ClientError> {
     let Some(folder) = leftover.open_leftover(pair.leftover.copy).await? else { return Ok(()) };
-    let names = leftover.run(move |_| Ok(object_names(&*folder, OBJECT)?)).await?;
-    if names.is_empty() {
-        return Ok(());
-    }
     let mut home = SourceClient::of_pair(home, pair, pair.home);
-    for page in names.chunks(leftover.batching().objects) {
-        home.read_back(page).await?;
+    let mut reader = SectionReader::begin(leftover, folder).await?;
+    let mut has_objects = false;
+    while let Some((section, rest)) = reader.next(leftover).await? {
+        reader = rest;
+        for page in section.names.chunks(leftover.batching().objects) {
+            home.read_back(page).await?;
+            has_objects = true;
+        }
     }
     // Objects can have vanished since they were read.
-    home.read_back(&[]).await
+    if has_objects { home.read_back(&[]).await } else { Ok(()) }
 }
 
 /// Replaces the damaged and missing objects of the home that the leftover has intact, and returns their number. An object is
@@ -101,8 +103,7 @@ pub async fn repair(pair: Pair, leftover: Source, home: &ArchiveStore) -> Result
         if !home.is_complete(copy).await? {
             return Ok(0);
         }
-        let _transfer = home.begin_transfer(copy).await;
-        return Ok(Replica::of(home, copy, limits).repair(&mut leftover.peer).await?.repaired.len() as u64);
+        return Ok(Replica::begin(home, copy, limits).await.repair(&mut leftover.peer).await?.repaired.len() as u64);
     }
     let available = CopyListing { intact: leftover.list_leftover().await?.objects, ..CopyListing::default() };
     let own = home.prepare_repair(copy, available.intact.clone()).await?;

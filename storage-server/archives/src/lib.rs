@@ -10,10 +10,11 @@
 //! | layer | modules |
 //! |---|---|
 //! | clients | `service`, `repository`, `client` |
+//! | schedulers | `scrub`, `mirror::scheduler` |
 //! | procedures with two copies | `copy`, `mirror`, `leftover`, `merge`, `replacement` |
 //! | from one journal to another | `sync` |
-//! | one copy, under its lock | `store`: first `locked`, then `commit`, `collector` and `audit` |
-//! | files | `layout`, `object`, `record`, `journal`, `inventory` |
+//! | one copy, under its lock | `store`: first `locked`, then `commit`, `collector`, `comparison` and `audit` |
+//! | files | `layout`, `shards`, `object`, `record`, `journal`, `inventory`, `record_file` |
 //! | what a copy must hold | `state` |
 
 mod channel;
@@ -30,9 +31,12 @@ mod own_files;
 mod pacer;
 mod points;
 mod record;
+mod record_file;
 mod replacement;
 mod repository;
+mod scrub;
 mod service;
+mod shards;
 mod state;
 mod store;
 mod sync;
@@ -47,8 +51,9 @@ pub use repository::{
     Chunks, Contents, DamagedFile, Entry, ExportError, Exported, Repositories, RepositoryHost, RollbackEffect, Snapshots,
     TermsFiles, Visit, export, has_damaged_journal,
 };
+pub use scrub::{Scrub, ScrubHost, ScrubPosition};
 pub use service::{ArchiveService, Host, HostedStorePoint};
-pub use store::{ArchiveStore, Batching, ChangedCopies, Scrubber};
+pub use store::{ArchiveStore, Batching, ChangedCopies};
 
 /// How much one blocking job reads or writes for a device or a scrub. A transfer holds two chunks: one for the disk and one for the network.
 const CHUNK_BYTES: usize = 1 << 20;

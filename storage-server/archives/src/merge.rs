@@ -52,10 +52,9 @@ pub(crate) async fn take_over(pair: Pair, terms: MergeTerms, leftover: Source, h
     let own = home.head(copy).await?;
     let other = leftover.peer.compare(own.unwrap_or_default(), true).await?;
     if own.is_some() || other.is_some() {
-        let _transfer = home.begin_transfer(copy).await;
         let store = home.clone();
         let guard = Arc::new(move || store.check_seal(copy, terms.fence));
-        let replica = Replica { guard, takes_locks: true, ..Replica::of(home, copy, limits) };
+        let replica = Replica { guard, takes_locks: true, ..Replica::begin(home, copy, limits).await };
         return Ok(replica.take_from(&mut leftover.peer, other, terms.fence).await?);
     }
     let (own, offered) = (home.list(copy).await?, leftover.list_leftover().await?);

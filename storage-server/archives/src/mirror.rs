@@ -35,6 +35,7 @@ use bursar_macros::boxed;
 use bursar_net::{Address, Dialer, WallClock};
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Comparison, MirrorOperation, ObjectName};
 use tokio::sync::Semaphore;
+use tracing::warn;
 
 use crate::{
     ArchiveStore, ClientError, HostedStorePoint, RepositoryHost, TermsFiles,
@@ -229,7 +230,7 @@ impl Mirrors {
     pub async fn beyond_repair(&self, copy: CopyId) -> Result<BTreeSet<ObjectName>, ClientError> {
         let own = self.linked(copy).await?;
         match Journals::find(&own, false).await? {
-            Some(Journals { mut peer, other: Some(_) }) => Ok(own.replica().beyond_repair(&mut peer).await?),
+            Some(Journals { mut peer, other: Some(_) }) => Ok(own.replica().await.beyond_repair(&mut peer).await?),
             _ => Pull::begin(own).await?.beyond_repair().await,
         }
     }
@@ -276,12 +277,14 @@ impl Linked {
     }
 
     async fn repair(self) -> Result<Repaired, ClientError> {
-        self.remove_stale_damaged_locks().await?;
+        // That fails in a sealed copy, which can still be repaired.
+        if let Err(error) = self.remove_stale_damaged_locks().await {
+            warn!(copy = %self.copy(), %error, "cannot remove damaged locks, repairing the other objects");
+        }
         let Some(Journals { mut peer, other: Some(_) }) = Journals::find(&self, false).await? else {
             return Pull::begin(self).await?.repair().await;
         };
-        let _transfer = self.store().begin_transfer(self.copy()).await;
-        let repairs = self.replica().repair(&mut peer).await?;
+        let repairs = self.replica().await.repair(&mut peer).await?;
         Ok(Repaired::of(&repairs.repaired, repairs.is_stuck))
     }
 
@@ -302,7 +305,7 @@ impl Linked {
         if !self.pairing.is_repository {
             return Ok(());
         }
-        let damaged = self.store().in_copy(copy, |copy| Ok(copy.compare_files().map(|()| copy.damaged_names())?)).await?;
+        let damaged = self.store().in_copy(copy, |copy| Ok(copy.damaged_names())).await?;
         let mut locks = Vec::from_iter(damaged.into_iter().filter(|name| Stored::parse(name).is_some_and(is_stale_lock)));
         if locks.is_empty() {
             return Ok(());

@@ -12,9 +12,10 @@ use bursar_protocol::{Listing, ObjectInfo, ObjectName};
 use bytes::Bytes;
 
 use crate::{
-    layout::{OBJECT, file_name, if_found},
+    layout::if_found,
     pacer::BLOCK_BYTES,
-    state::Entry,
+    shards::{Shard, with_file},
+    state::{Entry, Stored},
 };
 
 const FORMAT: &[u8; 8] = b"bursar\0\x01";
@@ -41,36 +42,58 @@ pub(crate) fn is_damage(error: &io::Error) -> bool {
         || error.raw_os_error().is_some_and(|code| MEDIUM_ERRORS.contains(&code))
 }
 
+fn open_file(folder: &dyn Folder, name: &ObjectName) -> io::Result<Box<dyn OpenFile>> {
+    with_file(folder, name, |directory, file| directory.open_file(file)).map_err(explain_failed_open)
+}
+
 /// A file with wrong permissions is damaged too, and so is a symbolic link.
-fn open_file(folder: &dyn Folder, file: &str) -> io::Result<Box<dyn OpenFile>> {
-    folder.open_file(file).map_err(|error| {
-        if is_damage(&error) || matches!(error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::NotADirectory) {
-            damage(&format!("{FILE_UNREADABLE}: {error}"))
-        } else {
-            error
-        }
-    })
+fn explain_failed_open(error: io::Error) -> io::Error {
+    if is_damage(&error) || matches!(error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::NotADirectory) {
+        damage(&format!("{FILE_UNREADABLE}: {error}"))
+    } else {
+        error
+    }
 }
 
 /// Whether a file has contents behind a header that is invalid.
 pub(crate) fn has_invalid_header(folder: &dyn Folder, name: &ObjectName) -> io::Result<bool> {
-    let Ok(file) = open_file(folder, &file_name(OBJECT, name)) else { return Ok(false) };
+    let Ok(file) = open_file(folder, name) else { return Ok(false) };
     Ok(file.size()? >= HEADER_BYTES && ObjectReader::open_part(file, name).is_err_and(|error| is_damage(&error)))
 }
 
 /// Durably gives a file the header of its contents. Returns `false` if it has another length.
 pub(crate) fn rewrite_header(folder: &dyn Folder, object: &ObjectInfo) -> io::Result<bool> {
-    let name = file_name(OBJECT, &object.name);
-    if stored_bytes(folder, &name)? != Some(object.size) {
+    if stored_bytes(folder, &object.name)? != Some(object.size) {
         return Ok(false);
     }
-    folder.overwrite(&name, &header(object.size, object.hash))?;
-    open_file(folder, &name)?.sync().map(|()| true)
+    with_file(folder, &object.name, |directory, file| directory.overwrite(file, &header(object.size, object.hash)))?;
+    open_file(folder, &object.name)?.sync().map(|()| true)
 }
 
-/// The bytes after the header of a file, even if it is damaged. `None` if it is absent.
-pub(crate) fn stored_bytes(folder: &dyn Folder, file: &str) -> io::Result<Option<u64>> {
-    match if_found(open_file(folder, file).and_then(|file| file.size())) {
+/// The bytes after the header of an object's file, even if it is damaged. `None` if it is absent.
+pub(crate) fn stored_bytes(folder: &dyn Folder, name: &ObjectName) -> io::Result<Option<u64>> {
+    bytes_after_header(open_file(folder, name))
+}
+
+/// The objects whose files are absent, or do not have these sizes. If they are sorted, each shard is opened once.
+pub(crate) fn with_other_sizes(folder: &dyn Folder, objects: &[(Stored, u64)]) -> Vec<ObjectName> {
+    let mut names = Vec::new();
+    for neighbours in objects.chunk_by(|(one, _), (next, _)| Shard::of_file(*one) == Shard::of_file(*next)) {
+        let shard = Shard::of_file(neighbours[0].0).and_then(|shard| shard.open(folder).ok()?);
+        for (file, size) in neighbours {
+            let name = file.name();
+            let differs_in = |directory: &dyn Folder| stored_bytes(directory, &name).is_ok_and(|found| found != Some(*size));
+            if shard.as_deref().is_none_or(differs_in) && differs_in(folder) {
+                names.push(name);
+            }
+        }
+    }
+    names
+}
+
+/// Like [`stored_bytes`], for any file.
+pub(crate) fn bytes_after_header(opened: io::Result<Box<dyn OpenFile>>) -> io::Result<Option<u64>> {
+    match if_found(opened.map_err(explain_failed_open).and_then(|file| file.size())) {
         Err(error) if is_damage(&error) => Ok(Some(0)),
         size => Ok(size?.map(|size| size.saturating_sub(HEADER_BYTES))),
     }
@@ -78,9 +101,8 @@ pub(crate) fn stored_bytes(folder: &dyn Folder, file: &str) -> io::Result<Option
 
 /// What the file of an object says about it, even if it is damaged. `None` if it is absent.
 pub(crate) fn read_entry(folder: &dyn Folder, name: &ObjectName) -> io::Result<Option<Entry>> {
-    let file = file_name(OBJECT, name);
-    match if_found(open_file(folder, &file).and_then(|file| ObjectReader::open_part(file, name))) {
-        Err(error) if is_damage(&error) => Ok(stored_bytes(folder, &file)?.map(|size| Entry { size, hash: None })),
+    match if_found(open_file(folder, name).and_then(|file| ObjectReader::open_part(file, name))) {
+        Err(error) if is_damage(&error) => Ok(stored_bytes(folder, name)?.map(|size| Entry { size, hash: None })),
         opened => Ok(opened?.map(|reader| Entry::from(&reader.info))),
     }
 }
@@ -119,13 +141,13 @@ pub(crate) struct ObjectReader {
 impl ObjectReader {
     /// Opens an object to read and check all of it.
     pub(crate) fn open(folder: &dyn Folder, name: &ObjectName) -> io::Result<Self> {
-        let reader = Self::open_part(open_file(folder, &file_name(OBJECT, name))?, name)?;
+        let reader = Self::open_part(open_file(folder, name)?, name)?;
         if reader.end == reader.info.size { Ok(reader) } else { Err(damage("its file is truncated")) }
     }
 
     /// Like [`open`](Self::open), without the page cache, which can hide what the disk has lost.
     pub(crate) fn open_uncached(folder: &dyn Folder, name: &ObjectName) -> io::Result<Self> {
-        open_file(folder, &file_name(OBJECT, name))?.drop_cache();
+        open_file(folder, name)?.drop_cache();
         Self::open(folder, name)
     }
 
@@ -143,7 +165,7 @@ impl ObjectReader {
 
     /// Ignores the header, and checks the contents against what the inventory has.
     pub(crate) fn open_as(folder: &dyn Folder, info: ObjectInfo) -> io::Result<Self> {
-        Ok(Self::of(open_file(folder, &file_name(OBJECT, &info.name))?, info))
+        Ok(Self::of(open_file(folder, &info.name)?, info))
     }
 
     fn of(file: Box<dyn OpenFile>, info: ObjectInfo) -> Self {

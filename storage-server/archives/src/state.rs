@@ -11,12 +11,14 @@ mod catalogue;
 mod history;
 mod periods;
 mod stored;
+mod timeline;
 
-use std::{collections::BTreeMap, mem};
+use std::{collections::BTreeMap, ops::Bound};
 
 use bursar_domain::{
     Hash, Timestamp,
     archive::{Generation, Size},
+    repository,
 };
 use bursar_protocol::{OBJECTS_MAX, ObjectInfo, ObjectKind, ObjectName};
 
@@ -25,6 +27,8 @@ pub(crate) use history::{Fact, Head, History, Position, Rollback};
 pub(crate) use periods::Periods;
 pub(crate) use stored::Stored;
 
+/// A mirror deletes last and has its own trash, so it needs room for more objects than its source.
+pub(crate) const MIRRORED_OBJECTS_MAX: u64 = 2 * repository::OBJECTS_MAX;
 /// A history knows so many recent changes, and one more for each [`OBJECTS_PER_RECENT`]. A copy that is further behind gets the
 /// whole state, which is then not much more than its changes.
 const RECENT_MIN: usize = 1_000;
@@ -241,6 +245,25 @@ impl State {
         self.catalogue.all().map(|object| (object.name(), object.entry)).chain(others)
     }
 
+    /// The [`objects`](Self::objects) that follow `last`, which need not exist.
+    pub(crate) fn objects_after(&self, last: Option<&ObjectName>) -> impl Iterator<Item = (ObjectName, Entry)> {
+        let last_file = last.and_then(in_catalogue);
+        let last_other = if last_file.is_none() { last } else { None };
+        let files = last_other.is_none().then(|| self.catalogue.after(last_file)).into_iter().flatten();
+        let others = self.others.range::<ObjectName, _>((last_other.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
+        files.map(|object| (object.name(), object.entry)).chain(others.map(|(name, entry)| (name.clone(), *entry)))
+    }
+
+    /// The names that are not in the catalogue.
+    pub(crate) fn other_names(&self) -> impl Iterator<Item = &ObjectName> {
+        self.others.keys()
+    }
+
+    /// How many objects clients may store. Without a journal, each pass of a mirror or a move lists all of them.
+    pub(crate) const fn objects_max(&self) -> u64 {
+        if self.has_journal() { repository::OBJECTS_MAX } else { OBJECTS_MAX }
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.catalogue.len() + self.others.len()
     }
@@ -252,12 +275,6 @@ impl State {
 
     pub(crate) fn size(&self) -> Size {
         Size { bytes: self.bytes.try_into().unwrap_or(u64::MAX), objects: self.len() as u64 }
-    }
-
-    /// Insertions in the order of the keys leave the nodes of a tree half empty.
-    pub(crate) fn shrink_to_fit(&mut self) {
-        self.catalogue.shrink_to_fit();
-        self.others = mem::take(&mut self.others).into_iter().collect();
     }
 
     pub(crate) fn apply(&mut self, change: &Change) {

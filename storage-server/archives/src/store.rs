@@ -4,7 +4,7 @@
 //! job ──> CopyLock ──> LockedCopy ──┬── commit: records, files and state change together
 //!                                   ├── history: deletions and rollbacks in a journal
 //!                                   ├── collector: removes objects
-//!                                   └── audit, integrity: compare the files with the state
+//!                                   └── comparison, audit, integrity: compare the files with the state
 //! ```
 //!
 //! All work on a disk is a blocking job. One that uses a copy first gets its [lock](locked). An object whose file is absent or does
@@ -14,6 +14,7 @@ mod accounts;
 mod audit;
 mod collector;
 mod commit;
+mod comparison;
 mod history;
 mod incoming;
 mod integrity;
@@ -53,19 +54,20 @@ use tokio::{
 use tracing::warn;
 
 use crate::{
-    layout::{self, DELETED, INCOMING, OBJECT, PART, file_name, if_found, incoming_name, is_full, object_names},
+    layout::{self, DELETED, INCOMING, PART, file_name, if_found, incoming_name, is_full, object_names},
     object,
     pacer::MOVE_CHUNK_BYTES,
 };
 use accounts::{Account, Accounts};
 pub(crate) use accounts::{Limits, Reservation};
 pub(crate) use commit::{Edit, NewFile};
+pub(crate) use comparison::SectionReader;
 use locked::CopyLocks;
 pub(crate) use locked::{CopyLock, LockedCopy};
 pub use mirroring::ChangedCopies;
 pub(crate) use mirroring::{Arrival, CopyListing, Removals};
 pub(crate) use reserve::Priority;
-pub use scrub::Scrubber;
+pub(crate) use scrub::{Scrubber, weight_of};
 pub(crate) use streamed::StreamedUpload;
 pub(crate) use upload::Author;
 
@@ -108,11 +110,13 @@ impl From<StoreError> for ArchiveRefusal {
 pub struct Batching {
     pub bytes: usize,
     pub objects: usize,
+    /// A copy with more objects is *large*. One job does not list all its files, and with a journal, its new ones go into shards.
+    pub listed_objects: usize,
 }
 
 impl Default for Batching {
     fn default() -> Self {
-        Self { bytes: MOVE_CHUNK_BYTES, objects: PAGE_OBJECTS_MAX }
+        Self { bytes: MOVE_CHUNK_BYTES, objects: PAGE_OBJECTS_MAX, listed_objects: 10_000 }
     }
 }
 
@@ -339,7 +343,7 @@ fn discover(lock: &mut CopyLock) -> Result<(), StoreError> {
     if lock.store.account(|accounts| accounts.incoming(copy)).is_none()
         && let Some(folder) = if_found(root.open(&incoming_name(copy)))?
     {
-        let bytes = measure(&*folder, OBJECT)? + measure(&*folder, PART)?;
+        let bytes = incoming::size_of(&*folder)?.bytes + measure(&*folder, PART)?;
         lock.store.account(|accounts| accounts.set_incoming(copy, Some(bytes)));
     }
     if lock.is_complete()? {
@@ -360,6 +364,6 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 pub(crate) fn measure(folder: &dyn Folder, prefix: &str) -> io::Result<u64> {
     object_names(folder, prefix)?.iter().try_fold(0, |sum: u64, name| {
-        Ok(sum.saturating_add(object::stored_bytes(folder, &file_name(prefix, name))?.unwrap_or(0)))
+        Ok(sum.saturating_add(object::bytes_after_header(folder.open_file(&file_name(prefix, name)))?.unwrap_or(0)))
     })
 }

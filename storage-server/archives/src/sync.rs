@@ -31,13 +31,14 @@ use bursar_domain::{
     archive::{CopyId, Generation},
 };
 use bursar_macros::boxed;
-use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, OBJECTS_MAX, ObjectKind};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectKind};
+use tokio::sync::OwnedMutexGuard;
 use tracing::{info, warn};
 
 use crate::{
     ArchiveStore, ClientError,
     repository::STALE_AFTER_MS,
-    state::{Fact, Head, History, Object, State},
+    state::{Fact, Head, History, MIRRORED_OBJECTS_MAX, Object, State},
     store::{Edit, Limits, LockedCopy, StoreError},
 };
 pub(crate) use messages::{Operation, Request, Subject, Summary};
@@ -107,7 +108,7 @@ pub(crate) struct Retention {
 
 type Guard = Arc<dyn Fn() -> Result<(), ArchiveRefusal> + Send + Sync>;
 
-/// The copy that a sync changes. Its caller must have [begun the transfer](ArchiveStore::begin_transfer).
+/// The copy that a sync changes.
 pub(crate) struct Replica<'r> {
     pub(crate) store: ArchiveStore,
     /// The store that counts the room. That of an [incoming](ArchiveStore::incoming) copy does not.
@@ -121,6 +122,8 @@ pub(crate) struct Replica<'r> {
     pub(crate) guard: Guard,
     /// Runs after each write.
     pub(crate) progress: &'r (dyn Fn() + Send + Sync),
+    /// It excludes other transfers, so the parts need not be written with the lock of the copy.
+    pub(crate) transfer: Arc<OwnedMutexGuard<()>>,
 }
 
 /// A plan, and what the copy was when it was made.
@@ -189,7 +192,8 @@ impl Baseline {
 }
 
 impl Replica<'_> {
-    pub(crate) fn of(store: &ArchiveStore, copy: CopyId, limits: Limits) -> Self {
+    /// Waits until no other transfer writes into the copy.
+    pub(crate) async fn begin(store: &ArchiveStore, copy: CopyId, limits: Limits) -> Self {
         Self {
             store: store.clone(),
             room: store.clone(),
@@ -199,6 +203,7 @@ impl Replica<'_> {
             takes_locks: false,
             guard: Arc::new(|| Ok(())),
             progress: &|| {},
+            transfer: Arc::new(store.begin_transfer(copy).await),
         }
     }
 
@@ -283,7 +288,8 @@ impl Replica<'_> {
             let mut baseline = Baseline { mode, head, last_rollback: last_rollback(own), has_other_changes: false };
             baseline.check(own)?;
             baseline = Baseline { head: own.head(), has_other_changes: false, ..baseline };
-            let mut retention = if takes_locks { Retention::of_merge(own, &offer.state) } else { retention };
+            let is_merge = takes_locks && mode != Mode::Replace;
+            let mut retention = if is_merge { Retention::of_merge(own, &offer.state) } else { retention };
             retention.last_deletion = own.catalogue().expiry_floor(retention.last_deletion);
             let is_locked = retention.is_locked(own);
             let planner = Planner { own, damaged: &copy.damaged_names(), offer: &offer, mode, retention, takes_locks, is_locked };
@@ -314,8 +320,11 @@ impl Replica<'_> {
         let new_objects = plan.new_objects();
         let partial = Head { partial: summary.head.position, ..baseline.head };
         let begin = move |copy: &mut LockedCopy<'_>| {
-            if new_objects > 0 && (copy.state().len() + new_objects) as u64 > OBJECTS_MAX && baseline.mode == Mode::Follow {
-                let detail = format!("{} would have more than {OBJECTS_MAX} objects, including its trash", copy.id);
+            if new_objects > 0
+                && (copy.state().len() + new_objects) as u64 > MIRRORED_OBJECTS_MAX
+                && baseline.mode == Mode::Follow
+            {
+                let detail = format!("{} would have more than {MIRRORED_OBJECTS_MAX} objects, including its trash", copy.id);
                 return Err(Code::TooManyObjects.because(detail).into());
             }
             // Before the first file, so that no audit takes that for the put of a client.

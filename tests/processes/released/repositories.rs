@@ -13,7 +13,10 @@ use super::{
     data::{REPOSITORIES, lists},
     fleet::{ReleasedFleet, at_original_path},
 };
-use crate::support::{restic::restic_in_path, stderr_of, until};
+use crate::{
+    restic::shell_loop,
+    support::{restic::restic_in_path, stderr_of, until},
+};
 
 const DEVICES: [&str; 2] = ["restic-1", "restic-2"];
 const DAY_S: u64 = 24 * 60 * 60;
@@ -131,6 +134,23 @@ pub fn journals_keep_snapshots_trash_and_mirrors(release: &Release) {
         .await;
         assert_eq!(fleet.restore_all(&mirror), before.snapshots);
     });
+}
+
+pub fn bare_disk_is_recovered_with_and_without_bursar(release: &Release) {
+    let Some(mut fleet) = ReleasedFleet::unpack(release) else { return };
+    fleet.shell.export(&restic_in_path());
+    fleet.shell.export("export RESTIC_PASSWORD=fixture ARCHIVE=$(dirname disk-1/*/*/object.config.*)");
+    for commands in [shell_loop(), "bursar archive export $ARCHIVE --out repository".to_owned()] {
+        fleet.shell.output_of(&format!("set -e; rm -rf repository\n{commands}"));
+        let snapshots = recorded(release, "restic-1").snapshots;
+        assert!(fleet.shell.output_of("ls repository/snapshots").lines().eq(snapshots.keys()), "{commands}");
+        for (id, hash) in snapshots {
+            assert_eq!(
+                fleet.shell.output_of(&format!("restic --no-cache -r repository dump {id} stdin | sha256sum | head -c 64")),
+                hash
+            );
+        }
+    }
 }
 
 pub fn trash_expires_and_snapshots_stay(release: &Release) {

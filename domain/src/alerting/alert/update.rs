@@ -210,6 +210,13 @@ pub(crate) fn repository_changed(draft: &mut Draft<'_>, archive: ArchiveId) {
     }
 }
 
+/// Resolves the alerts of the repositories that were near the former limit of objects.
+pub(crate) fn object_limit_changed(draft: &mut Draft<'_>) {
+    let of_quotas = draft.state().alerts().iter().filter(|alert| alert.kind == Kind::ArchiveQuota);
+    let alerts: Vec<_> = of_quotas.map(|alert| (alert.kind, alert.subject)).collect();
+    update(draft, &alerts);
+}
+
 pub(crate) fn archives_changed(draft: &mut Draft<'_>, archives: impl IntoIterator<Item = ArchiveId>) {
     let archives = BTreeSet::from_iter(archives);
     if !archives.is_empty() {

@@ -2,13 +2,14 @@
 
 use crate::{
     alert::{AlertStatus, Extent, Reason, Severity},
-    archive::{Archive, OBJECTS_MAX, Status},
+    archive::{self, Archive, Status},
+    level::Level,
     nouns::ArchiveId,
     state::State,
     store_point::Quota,
 };
 
-use super::{LOCKS_MAX, Repository, find};
+use super::{LOCKS_MAX, OBJECTS_MAX, Repository, find};
 
 /// The share of the quota, or of the limit of objects, from which the alert warns.
 const WARNING_PERCENT: u128 = 80;
@@ -30,11 +31,12 @@ pub(crate) fn quota_status(state: &State, id: ArchiveId) -> AlertStatus {
         let (usage, terms) =
             (repository.usage, repository.terms.as_ref().filter(|_| archive.status == Status::Active && !archive.is_mirror())?);
         let is_near = |used: u64, limit: u64| u128::from(used) * 100 >= u128::from(limit) * WARNING_PERCENT;
+        let objects_max = if state.level() >= Level::SEVENTH { OBJECTS_MAX } else { archive::OBJECTS_MAX };
         match terms.quota {
             Quota::Bytes(quota) if usage.bytes >= quota || usage.needed_quota > Some(quota) => Some(Reason::ArchiveFull),
-            _ if archive.size.objects >= OBJECTS_MAX - LOCKS_MAX => Some(Reason::ObjectLimit),
+            _ if archive.size.objects >= objects_max - LOCKS_MAX => Some(Reason::ObjectLimit),
             Quota::Bytes(quota) if is_near(usage.bytes, quota) => Some(Reason::QuotaNear),
-            _ => is_near(archive.size.objects, OBJECTS_MAX).then_some(Reason::ObjectLimitNear),
+            _ => is_near(archive.size.objects, objects_max).then_some(Reason::ObjectLimitNear),
         }
     })
 }

@@ -26,7 +26,7 @@ pub(super) fn raise_by_one(draft: &mut Draft<'_>, level: Level) -> Outcome {
         return Err(Rejection::UpgradeActive { upgrade: active.id });
     }
     check_level_supported(state, level)?;
-    draft.emit(Event::LevelRaised { level }.into());
+    raise_to_next(draft, level);
     Ok(Reply::changed(ObjectRef::Cluster))
 }
 
@@ -43,10 +43,17 @@ pub(crate) fn check_level_supported(state: &State, level: Level) -> Result<(), R
 pub(crate) fn raise_level(draft: &mut Draft<'_>, to: Level) {
     while draft.state().level() < to {
         let level = draft.state().level().next();
-        draft.emit(Event::LevelRaised { level }.into());
+        raise_to_next(draft, level);
         if level == Level::SIXTH {
             crate::alert::nodes_changed(draft);
         }
+    }
+}
+
+fn raise_to_next(draft: &mut Draft<'_>, level: Level) {
+    draft.emit(Event::LevelRaised { level }.into());
+    if level == Level::SEVENTH {
+        crate::alert::object_limit_changed(draft);
     }
 }
 

@@ -1,11 +1,12 @@
 //! Credentials, the trash and the alerts of restic repositories.
 
 use bursar_domain::{
-    Actor, ArchiveId, Cursor, DeviceGroupId, DeviceId, Epoch, MoveId, Rejection, Revision, ServerId, StorePointId, Timestamp,
-    alert::Severity,
+    Actor, ArchiveId, Cursor, DeviceGroupId, DeviceId, Epoch, Level, MoveId, Rejection, Revision, ServerId, StorePointId,
+    Timestamp,
+    alert::{Reason, Severity},
     archive::{self, CopyId, DAY_MS, Damage, Policy, Report, Status},
     archive_move::{self, Progress, Stage},
-    destination, device, device_group, invariants,
+    cluster, destination, device, device_group, invariants,
     repository::{self, Access, BackupPolicy, Command, DestinationSettings, Holder, Receipt, Usage},
     store_point::{self, Quota},
 };
@@ -46,6 +47,26 @@ fn horizon(fleet: &Fleet) -> Timestamp {
 
 fn rejection(fleet: &mut Fleet, command: archive::Command) -> Rejection {
     fleet.submit(ADMINISTRATOR, command).outcome.expect_err("a rejection")
+}
+
+#[test]
+fn seventh_level_raises_the_limit_of_objects() {
+    let mut fleet = Fleet::at_level(Level::SIXTH, 2, 1);
+    fleet.add_repository(HOME);
+    let home = fleet.state().archives().get(ARCHIVE).expect("the archive").home;
+    let is_full =
+        |fleet: &Fleet| fleet.state().alerts().iter().any(|alert| alert.is_firing() && alert.reason == Reason::ObjectLimit);
+    let size = |objects| Report::Size { copy: home.copy, size: archive::Size { bytes: 1, objects } };
+    fleet.report(home.server, size(249_000));
+    assert!(is_full(&fleet));
+
+    fleet.run(ADMINISTRATOR, cluster::Command::RaiseLevel { level: Level::SEVENTH });
+
+    assert!(!is_full(&fleet));
+    fleet.report(home.server, size(4_999_999));
+    assert!(!is_full(&fleet));
+    fleet.report(home.server, size(5_000_000));
+    assert!(is_full(&fleet));
 }
 
 #[test]

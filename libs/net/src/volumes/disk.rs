@@ -52,6 +52,14 @@ impl DiskFolder {
         Ok(Self(openat(&self.0, entry(name)?, DIRECTORY, Mode::empty()).map_err(to_io_error)?))
     }
 
+    /// Calls `work` with the directory and the name of a file that can be in a subdirectory.
+    fn at_path(&self, path: &str, work: impl FnOnce(&OwnedFd, &str) -> io::Result<()>) -> io::Result<()> {
+        match path.split_once('/') {
+            Some((directory, name)) => work(&self.open(directory)?.0, entry(name)?),
+            None => work(&self.0, entry(path)?),
+        }
+    }
+
     fn file_system_type(&self) -> io::Result<i128> {
         Ok(i128::from(fstatfs(&self.0).map_err(to_io_error)?.f_type))
     }
@@ -129,6 +137,10 @@ impl Folder for DiskFolder {
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         renameat(&self.0, entry(from)?, &self.0, entry(to)?).map_err(to_io_error)
+    }
+
+    fn move_file(&self, from: &str, to: &str) -> io::Result<()> {
+        self.at_path(from, |source, from| self.at_path(to, |target, to| renameat(source, from, target, to).map_err(to_io_error)))
     }
 
     fn sync(&self) -> io::Result<()> {
@@ -253,6 +265,22 @@ mod tests {
 
     fn refusal<T>(result: io::Result<T>) -> io::ErrorKind {
         result.err().unwrap().kind()
+    }
+
+    #[test]
+    fn file_moves_only_between_a_directory_and_its_children() {
+        let (path, folder) = folder();
+        folder.create("child").unwrap();
+        folder.write_new("a", b"contents").unwrap();
+        symlink("child", path.path().join("link")).unwrap();
+
+        folder.move_file("a", "child/b").unwrap();
+
+        assert_eq!(fs::read(path.path().join("child/b")).unwrap(), b"contents");
+        assert_eq!(refusal(folder.move_file("link/b", "c")), io::ErrorKind::NotADirectory);
+        for outside in ["../c", "/c", "child/../c"] {
+            assert_eq!(refusal(folder.move_file("child/b", outside)), io::ErrorKind::InvalidInput);
+        }
     }
 
     #[test]

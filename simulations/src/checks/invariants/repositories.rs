@@ -102,7 +102,6 @@ impl Files {
             let is_rolled_back = |to: &Timestamp| self.last_arrivals.get(key).is_none_or(|arrived| arrived > to);
             let was_there = |to: &Timestamp| self.trash.iter().any(|(other, period)| other == key && period.contains(&to.0));
             let is_brought_back = !repository.is_rolling_back()
-                && !repository.has_trash_of_mirror
                 && *forgotten != Some(repository.rollbacks.len())
                 && repository.rollbacks.last().is_some_and(was_there);
             if !is_brought_back && (forgotten.is_some() || repository.rollbacks[*era..].iter().any(is_rolled_back)) {

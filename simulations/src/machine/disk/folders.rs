@@ -53,6 +53,14 @@ impl OpenFolder {
         self.disks.act(self.boot, |machine| act(machine.volume(self.directory.volume)))
     }
 
+    /// The directory and the name of a file that can be in a subdirectory.
+    fn resolve<'p>(&self, volume: &Volume, path: &'p str) -> io::Result<(Inode, &'p OsStr)> {
+        match path.split_once('/') {
+            Some((directory, name)) => Ok((volume.lookup(self.directory.inode, entry(directory)?)?, entry(name)?)),
+            None => Ok((self.directory.inode, entry(path)?)),
+        }
+    }
+
     fn handle_of(&self, inode: Inode) -> io::Result<Box<dyn OpenFile>> {
         self.act(|volume| volume.open_file(inode))?;
         Ok(Box::new(FileHandle { disks: self.disks.clone(), boot: self.boot, file: FileId { inode, ..self.directory } }))
@@ -127,6 +135,14 @@ impl Folder for OpenFolder {
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         self.act(|volume| volume.rename(self.directory.inode, entry(from)?, entry(to)?))
+    }
+
+    fn move_file(&self, from: &str, to: &str) -> io::Result<()> {
+        self.act(|volume| {
+            let (source, from) = self.resolve(volume, from)?;
+            let (target, to) = self.resolve(volume, to)?;
+            volume.move_file(source, from, target, to)
+        })
     }
 
     fn sync_file_system(&self) -> io::Result<()> {

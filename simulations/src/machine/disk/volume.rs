@@ -50,6 +50,8 @@ pub struct Snapshot(Tree);
 struct Node {
     mode: u32,
     kind: Kind,
+    /// Whether it was moved to another directory. It can then have two names, so only a power loss frees it.
+    was_moved: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -92,7 +94,7 @@ impl Volume {
     pub const ROOT: Inode = Inode(0);
 
     pub fn new(capacity_bytes: u64) -> Self {
-        let root = Node { mode: DIRECTORY_MODE, kind: Kind::Directory(BTreeMap::new()) };
+        let root = Node { mode: DIRECTORY_MODE, kind: Kind::Directory(BTreeMap::new()), was_moved: false };
         let tree = Tree::from([(Self::ROOT, root)]);
         Self {
             capacity_bytes,
@@ -150,12 +152,12 @@ impl Volume {
 
     /// Creates an empty file. Fails if the name exists.
     pub fn create_file(&mut self, directory: Inode, name: &OsStr) -> io::Result<Inode> {
-        self.create(directory, name, Node { mode: FILE_MODE, kind: Kind::File(Bytes::new()) })
+        self.create(directory, name, Node { mode: FILE_MODE, kind: Kind::File(Bytes::new()), was_moved: false })
     }
 
     /// Creates an empty directory. Fails if the name exists.
     pub fn create_directory(&mut self, directory: Inode, name: &OsStr) -> io::Result<Inode> {
-        self.create(directory, name, Node { mode: DIRECTORY_MODE, kind: Kind::Directory(BTreeMap::new()) })
+        self.create(directory, name, Node { mode: DIRECTORY_MODE, kind: Kind::Directory(BTreeMap::new()), was_moved: false })
     }
 
     /// Replaces the contents of a file.
@@ -214,6 +216,25 @@ impl Volume {
             _ => {}
         }
         self.change(directory, ChangeKind::Renamed { from: from.to_owned(), to: to.to_owned() });
+        Ok(())
+    }
+
+    /// Like [`rename`](Self::rename), between two directories. Each makes its own half durable, so a power loss can leave both
+    /// names or none.
+    pub fn move_file(&mut self, source: Inode, from: &OsStr, target: Inode, to: &OsStr) -> io::Result<()> {
+        if source == target {
+            return self.rename(source, from, to);
+        }
+        self.check(DiskOperation::Write)?;
+        let inode = self.lookup(source, from)?;
+        if self.entries(target)?.get(to).is_some_and(|replaced| self.is_directory(*replaced)) {
+            return Err(io::ErrorKind::IsADirectory.into());
+        }
+        for node in [&mut self.visible, &mut self.durable].into_iter().filter_map(|tree| tree.get_mut(&inode)) {
+            node.was_moved = true;
+        }
+        self.change(target, ChangeKind::Entry { name: to.to_owned(), inode });
+        self.change(source, ChangeKind::NoEntry { name: from.to_owned() });
         Ok(())
     }
 
@@ -497,7 +518,8 @@ fn apply(tree: &mut Tree, Change { to, kind }: Change) -> Option<(Inode, Node)> 
         }
         (kind, node) => unreachable!("{kind:?} was done to {node:?}"),
     };
-    tree.remove_entry(&replaced?)
+    let replaced = replaced?;
+    if tree.get(&replaced)?.was_moved { None } else { tree.remove_entry(&replaced) }
 }
 
 /// The part of a tree that can be reached from its root.

@@ -51,7 +51,6 @@ impl Production {
     /// Waits until a check of each repository succeeds. All moves and merges must have ended.
     pub(super) async fn check_repositories(&self, simulation: &Simulation) -> Result<(), InvariantViolation> {
         for repository in &mut self.workload().backups().repositories {
-            repository.has_trash_of_mirror |= repository.is_scattered && simulation.plan.has_mirrors();
             repository.is_scattered = false;
         }
         let deadline = Instant::now() + FINISHED_WITHIN;

@@ -34,9 +34,6 @@ pub struct Repository {
     locks: BTreeMap<ObjectKey, Lock>,
     /// From a loss of history until all copies are merged, the home may lack objects.
     pub(crate) is_scattered: bool,
-    /// Whether the home may have taken trash from its mirror since the last rollback. A lagging mirror records later times of
-    /// deletion, so the trash no longer shows what that rollback had to restore.
-    pub(crate) has_trash_of_mirror: bool,
     /// The first wrong response.
     pub violation: Option<String>,
 }
@@ -87,7 +84,6 @@ impl Repository {
             snapshots: BTreeMap::new(),
             locks: BTreeMap::new(),
             is_scattered: false,
-            has_trash_of_mirror: false,
             violation: None,
         }
     }
@@ -124,7 +120,6 @@ impl Repository {
     pub(super) fn begin_rollback(&mut self, to: Timestamp) {
         self.credential = None;
         self.rollbacks.push(to);
-        self.has_trash_of_mirror = false;
         self.stored.clear();
     }
 

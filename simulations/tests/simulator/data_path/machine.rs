@@ -45,8 +45,8 @@ const DUPLICATES: &str = "/inventories";
 const STRAY_SUFFIX: &str = ".bak";
 const DISK_BYTES: u64 = 1 << 40;
 const FRAME_BYTES_MAX: usize = 4 << 20;
-/// So that most objects need several chunks, and most listings several pages.
-const BATCHING: Batching = Batching { bytes: 48, objects: 2 };
+/// So that most objects need several chunks, most listings several pages, and most copies have files inside and outside of shards.
+const BATCHING: Batching = Batching { bytes: 48, objects: 2, listed_objects: 1 };
 
 struct Identity {
     node: LocalNode,
@@ -158,18 +158,17 @@ impl Machine {
 
     /// The objects whose bytes are in a file of the copy, whatever its header and the bookkeeping say.
     pub fn intact_objects(&self, copy: CopyId) -> Objects {
-        let folder = self.folder(copy);
-        let files: Vec<_> = object_files(&*folder).map(|name| folder.read(&name, usize::MAX).unwrap()).collect();
-        Object::ALL.into_iter().filter(|object| files.iter().any(|file| file.ends_with(object.contents()))).collect()
+        let files = self.object_files(copy);
+        Object::ALL.into_iter().filter(|object| files.iter().any(|file| file.has(*object))).collect()
     }
 
     /// Damages each intact file of the object, and returns whether there was one.
     pub fn damage(&self, copy: CopyId, object: Object, harm: Harm) -> bool {
-        let folder = self.folder(copy);
-        let names = files_with(&*folder, object);
-        for name in &names {
-            let path = directory_of(copy).join(name);
-            let bytes = folder.read(name, usize::MAX).unwrap();
+        let mut files = self.object_files(copy);
+        files.retain(|file| file.has(object));
+        for ObjectFile { directory, name, bytes } in &files {
+            let folder = self.disks.volumes().open(directory).unwrap();
+            let path = directory.join(name);
             match harm {
                 Harm::Remove => folder.remove(name).unwrap(),
                 Harm::Truncate => {
@@ -179,18 +178,30 @@ impl Machine {
                 Harm::FlipContents => self.disks.flip_bit(&path, 8 * (bytes.len() as u64 - 10)).unwrap(),
                 Harm::FlipHeader => self.disks.flip_bit(&path, 8 * 20).unwrap(),
             }
+            folder.sync().unwrap();
         }
-        folder.sync().unwrap();
-        !names.is_empty()
+        !files.is_empty()
     }
 
     /// Returns the name of the new file, if the object has an intact one.
     pub fn add_stray_file(&self, copy: CopyId, object: Object) -> Option<String> {
-        let folder = self.folder(copy);
-        let original = files_with(&*folder, object).pop()?;
-        let stray = format!("{original}{STRAY_SUFFIX}");
-        folder.write_new(&stray, &folder.read(&original, usize::MAX).unwrap()).ok()?;
+        let original = self.object_files(copy).into_iter().rfind(|file| file.has(object))?;
+        let stray = format!("{}{STRAY_SUFFIX}", original.name);
+        self.folder(copy).write_new(&stray, &original.bytes).ok()?;
         Some(stray)
+    }
+
+    fn object_files(&self, copy: CopyId) -> Vec<ObjectFile> {
+        let root = directory_of(copy);
+        let shards = self.folder(copy).names("shard.").unwrap();
+        let mut files = Vec::new();
+        for directory in shards.iter().map(|shard| root.join(shard)).chain([root.clone()]) {
+            let folder = self.disks.volumes().open(&directory).unwrap();
+            for name in folder.names("object.").unwrap().into_iter().filter(|name| !name.ends_with(STRAY_SUFFIX)) {
+                files.push(ObjectFile { directory: directory.clone(), bytes: folder.read(&name, usize::MAX).unwrap(), name });
+            }
+        }
+        files
     }
 
     pub fn folder(&self, copy: CopyId) -> Box<dyn Folder> {
@@ -209,12 +220,16 @@ fn directory_of(copy: CopyId) -> PathBuf {
     Path::new(STORE_POINT).join(copy.to_string())
 }
 
-fn object_files(folder: &dyn Folder) -> impl Iterator<Item = String> + use<> {
-    folder.names("object.").unwrap().into_iter().filter(|name| !name.ends_with(STRAY_SUFFIX))
+struct ObjectFile {
+    directory: PathBuf,
+    name: String,
+    bytes: Vec<u8>,
 }
 
-fn files_with(folder: &dyn Folder, object: Object) -> Vec<String> {
-    object_files(folder).filter(|name| folder.read(name, usize::MAX).unwrap().ends_with(object.contents())).collect()
+impl ObjectFile {
+    fn has(&self, object: Object) -> bool {
+        self.bytes.ends_with(object.contents())
+    }
 }
 
 impl Process {

@@ -122,7 +122,7 @@ impl Model {
     /// A mirror has not changed in the moments that it has missed.
     pub fn replacing(mut self, home: &Self) -> Self {
         for moment in home.past.keys().filter(|moment| **moment >= self.horizon) {
-            self.past.entry(*moment).or_insert(self.visible);
+            self.past.insert(*moment, self.at(*moment));
         }
         Self { refuses_deletions: home.refuses_deletions, complete_from: home.earliest(), ..self }
     }

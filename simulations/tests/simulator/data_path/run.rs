@@ -284,7 +284,7 @@ impl Run {
     }
 
     async fn expire_trash(&mut self, until: Moment) -> Verdict {
-        let Some(until) = self.model.reachable(until) else { return Ok(()) };
+        let until = self.model.reachable(until).unwrap_or(self.model.horizon);
         self.model.horizon = until;
         self.fleet.home.horizon = until;
         let before = self.fleet.intact_objects(Side::Home);

@@ -205,6 +205,10 @@ impl Folder for Trapped<Box<dyn Folder>> {
         self.disk.run(Sync, || self.inner.sync())
     }
 
+    fn move_file(&self, from: &str, to: &str) -> io::Result<()> {
+        self.disk.run(Write, || self.inner.move_file(from, to))
+    }
+
     fn sync_file_system(&self) -> io::Result<()> {
         self.disk.run(Sync, || self.inner.sync_file_system())
     }

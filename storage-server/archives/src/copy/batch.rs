@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, io};
 
+use bursar_domain::archive::CopyId;
 use bursar_net::Folder;
 use bursar_protocol::{ObjectInfo, ObjectName};
 
@@ -48,7 +49,7 @@ impl Batch {
         Self { reservation, wanted, current: None, parts: Parts { folder, complete: Vec::new() } }
     }
 
-    pub(crate) fn write(&mut self, lock: &CopyLock, pieces: Vec<Piece>) -> io::Result<Result<(), Rejected>> {
+    pub(crate) fn write(&mut self, copy: CopyId, pieces: Vec<Piece>) -> io::Result<Result<(), Rejected>> {
         for piece in pieces {
             let part = match (piece, self.current.take()) {
                 (Piece::Object(object), None) => {
@@ -63,7 +64,7 @@ impl Batch {
                 }
                 (Piece::Data(bytes), Some(mut part)) if bytes.len() as u64 <= part.writer.checksum.remaining() => {
                     part.writer.write(&bytes)?;
-                    self.reservation.count_incoming(lock.id, bytes.len() as u64);
+                    self.reservation.count_incoming(copy, bytes.len() as u64);
                     part
                 }
                 _ => return Ok(Err(Rejected::Unexpected)),

@@ -34,7 +34,7 @@ pub(super) async fn copy(
     progress: &(dyn Fn(u64) + Send + Sync),
 ) -> Result<Copied, CopyError> {
     let progress = || progress(target.account(|accounts| accounts.incoming(copy)).unwrap_or(0));
-    let mut replica = Replica { store: target.incoming(), progress: &progress, ..Replica::of(target, copy, limits) };
+    let mut replica = Replica { store: target.incoming(), progress: &progress, ..Replica::begin(target, copy, limits).await };
     let resumed_bytes = count_files(&replica).await?;
     let mut settling = Settling::begin();
     loop {
@@ -49,6 +49,8 @@ pub(super) async fn copy(
         repair(&replica, &mut source, on_damage).await?;
         settling.end_pass(bytes)?;
     }
+    // The first report of the new home needs these sums, and its clients would wait for them.
+    replica.store.in_copy(copy, |copy| Ok(copy.catalogue().last_deletion())).await?;
     source.seal().await?;
     crate::points::source_sealed();
     replica.takes_locks = true;

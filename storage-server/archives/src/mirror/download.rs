@@ -89,7 +89,7 @@ impl Linked {
             let ((pieces, is_last), error) = chunk.map_or_else(|error| ((Vec::new(), true), Some(error)), |chunk| (chunk, None));
             let write = move |lock: &mut CopyLock| {
                 let folder = lock.folder()?;
-                let rejected = batch.write(lock, pieces)?.err();
+                let rejected = batch.write(lock.id, pieces)?.err();
                 let parts = (is_last || rejected.is_some() || batch.is_full(lock.store.batching().objects))
                     .then(|| batch.split_off(folder));
                 Ok((batch, parts, rejected))

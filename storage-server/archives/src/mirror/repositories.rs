@@ -40,7 +40,8 @@ impl Journals {
 
     /// For a source. Whether either copy has damage does not matter.
     pub(super) async fn compare(self, own: &Linked) -> Result<Comparison, ClientError> {
-        let summary = own.change(|copy| Ok(copy.compare_files().map(|()| Summary::of(copy.state(), Head::UNKNOWN))?)).await?;
+        own.store().compare_files(own.copy()).await?;
+        let summary = own.change(|copy| Ok(Summary::of(copy.state(), Head::UNKNOWN))).await?;
         let is_equal = |other: Summary| other.head == summary.head && other.visible_digest == summary.visible_digest;
         if summary.head.is_settled() && self.other.is_some_and(is_equal) {
             own.note_equal().await
@@ -65,8 +66,7 @@ impl Journals {
 
     /// For a source, or a new home.
     pub(super) async fn take_back(mut self, own: &Linked) -> Result<(), ClientError> {
-        let _transfer = own.store().begin_transfer(own.copy()).await;
-        own.replica().take_from(&mut self.peer, self.other, own.link.fence).await?;
+        own.replica().await.take_from(&mut self.peer, self.other, own.link.fence).await?;
         info!(copy = %own.copy(), "the home has all objects of its mirror");
         Ok(())
     }
@@ -75,8 +75,8 @@ impl Journals {
 impl Linked {
     /// A pass of the mirror.
     pub(super) async fn follow(&self) -> Result<Comparison, ClientError> {
-        let _transfer = self.store().begin_transfer(self.copy()).await;
-        match self.replica().sync(&mut self.peer(), Mode::Follow).await? {
+        let replica = self.replica().await;
+        match replica.sync(&mut self.peer(), Mode::Follow).await? {
             Outcome::Done => Ok(EQUAL),
             Outcome::Deferred => Ok(Comparison::DeletionsDeferred),
             Outcome::Diverged => {
@@ -87,11 +87,12 @@ impl Linked {
         }
     }
 
-    pub(super) fn replica(&self) -> Replica<'static> {
+    pub(super) async fn replica(&self) -> Replica<'static> {
         let own = self.clone();
         let limits = Limits::of_transfer(self.hosted.quota, self.pairing.reserve_percent);
         let guard = Arc::new(move || own.check_may_write());
-        Replica { guard, retention: self.retention(), ..Replica::of(self.store(), self.copy(), limits) }
+        let replica = Replica::begin(self.store(), self.copy(), limits).await;
+        Replica { guard, retention: self.retention(), ..replica }
     }
 
     fn retention(&self) -> Retention {

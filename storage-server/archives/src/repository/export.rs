@@ -8,9 +8,9 @@ use bursar_protocol::{ObjectInfo, ObjectKey, ObjectKind, ObjectName};
 
 use crate::{
     CHUNK_BYTES,
-    inventory::{Contents, InventoryFile},
-    layout::{OBJECT, object_names},
     object::{ObjectReader, is_damage},
+    record_file::{Contents, RecordFile},
+    shards::Sections,
     state::{Entry, State, Stored},
 };
 
@@ -71,8 +71,8 @@ pub fn has_damaged_journal(copy: &dyn Folder) -> bool {
 }
 
 fn read_records(copy: &dyn Folder) -> io::Result<Contents> {
-    let is_journal = InventoryFile::has_journal(copy)?;
-    let mut contents = match InventoryFile::own(copy, is_journal).read() {
+    let is_journal = RecordFile::has_journal(copy)?;
+    let mut contents = match RecordFile::own(copy, is_journal).read() {
         // Without it, the trash would be exported too.
         Err(error) if is_journal && !is_damage(&error) => return Err(error),
         read => read.ok().flatten().unwrap_or_default(),
@@ -83,12 +83,15 @@ fn read_records(copy: &dyn Folder) -> io::Result<Contents> {
 
 /// The records also name the objects whose files have vanished. The files that they lack are added, as a server would do.
 fn read_state(copy: &dyn Folder) -> io::Result<State> {
-    let names = object_names(copy, OBJECT)?;
+    let mut sections = Sections::of(copy)?;
     let Contents { mut state, has_gaps, .. } = read_records(copy)?;
     let is_unrecorded = |file: &Stored| state.catalogue().get(*file).is_none();
     let change =
         |file: Stored| state.change_of(file.name(), Entry::without_hash(0), Some(state.periods_of_unrecorded(file, has_gaps)));
-    let changes: Vec<_> = names.iter().filter_map(Stored::parse).filter(is_unrecorded).map(change).collect();
+    let mut changes = Vec::new();
+    while let Some(section) = sections.next(copy)? {
+        changes.extend(section.names.iter().filter_map(Stored::parse).filter(is_unrecorded).map(change));
+    }
     changes.iter().for_each(|change| state.apply(change));
     Ok(state)
 }

@@ -5,7 +5,7 @@
 //! snapshot completes a backup, so snapshots never get such room.
 
 use bursar_domain::{repository::LOCKS_MAX, store_point::Quota, wording};
-use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, OBJECT_BYTES_MAX, OBJECTS_MAX, ObjectKind};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, OBJECT_BYTES_MAX, ObjectKind};
 
 use super::{recent_puts::RecentPuts, runs::Runs};
 use crate::state::{Catalogue, Object};
@@ -57,7 +57,13 @@ impl Room {
         }
     }
 
-    pub(super) fn of(catalogue: &Catalogue, session: &Session, quota: Quota, kind: ObjectKind) -> Result<Self, ArchiveRefusal> {
+    pub(super) fn of(
+        catalogue: &Catalogue,
+        session: &Session,
+        quota: Quota,
+        objects_max: u64,
+        kind: ObjectKind,
+    ) -> Result<Self, ArchiveRefusal> {
         let (locks, unlimited) = (catalogue.of_kind(ObjectKind::Locks).count() as u64, Self::of_repetition(kind));
         if kind == ObjectKind::Locks {
             let too_many = || Code::TooManyObjects.because(format!("the repository has {LOCKS_MAX} locks. Run restic unlock"));
@@ -66,7 +72,7 @@ impl Room {
         let objects = catalogue.len() as u64 - locks;
         // A prune that does not repack adds only indexes, so they get further room at each limit.
         let is_index = kind == ObjectKind::Index;
-        if objects >= OBJECTS_MAX - if is_index { LOCKS_MAX / 2 } else { LOCKS_MAX } {
+        if objects >= objects_max - if is_index { LOCKS_MAX / 2 } else { LOCKS_MAX } {
             let detail = format!("the repository and its trash have {objects} objects. {PRUNE}, then have the trash emptied");
             return Err(Code::TooManyObjects.because(detail));
         }
@@ -143,9 +149,10 @@ mod tests {
     use crate::state::Stored;
 
     const QUOTA: u64 = 10 << 20;
+    const OBJECTS_MAX: u64 = 5_000;
 
     fn fits(catalogue: &Catalogue, kind: ObjectKind, size: u64) -> bool {
-        Room::of(catalogue, &Session::default(), Quota::Bytes(QUOTA), kind).and_then(|room| room.check(size)).is_ok()
+        Room::of(catalogue, &Session::default(), Quota::Bytes(QUOTA), OBJECTS_MAX, kind).and_then(|room| room.check(size)).is_ok()
     }
 
     #[test]

@@ -33,8 +33,7 @@ pub struct RollbackEffect {
 
 impl Snapshots {
     pub(crate) fn encode(catalogue: &Catalogue) -> String {
-        let snapshots = catalogue.of_kind(ObjectKind::Snapshots);
-        snapshots.map(|snapshot| Change::Object(snapshot.name(), snapshot.entry, snapshot.periods.clone()).line()).collect()
+        catalogue.of_kind(ObjectKind::Snapshots).map(|snapshot| snapshot.as_change().line()).collect()
     }
 
     pub(crate) fn decode(text: &[u8]) -> Option<Self> {

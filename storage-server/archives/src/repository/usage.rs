@@ -1,6 +1,6 @@
 //! Derives the [`Usage`] of a repository from its catalogue.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use bursar_domain::{Timestamp, archive::DAY_MS, repository::Usage};
 use bursar_protocol::ObjectKind;
@@ -24,18 +24,15 @@ impl Balance {
 impl Catalogue {
     /// Deletions up to `accepted_until` do not count as mass deletions.
     pub(crate) fn usage(&self, accepted_until: Timestamp, needed_quota: Option<u64>) -> Usage {
-        let snapshots = || self.of_kind(ObjectKind::Snapshots);
+        let snapshots = self.of_kind(ObjectKind::Snapshots).map(Object::arrived).collect();
         let last_snapshot = self.visible(ObjectKind::Snapshots).map(Object::arrived).max();
-        let previous = snapshots().map(Object::arrived).filter(|arrived| Some(*arrived) < last_snapshot).max();
-        let is_received = |object: &Object<'_>| {
-            object.is_shared() && Some(object.arrived()) > previous && Some(object.arrived()) <= last_snapshot
-        };
+        let received_bytes = last_snapshot.map_or(0, |last| self.timeline().bytes_of_backup(last, &snapshots));
         Usage {
             bytes: self.bytes,
             trash_bytes: self.trash_bytes,
             snapshots: self.visible(ObjectKind::Snapshots).count() as u64,
             last_snapshot,
-            received_bytes: self.all().filter(is_received).map(|object| object.entry.size).sum(),
+            received_bytes,
             last_deletion: self.last_deletion(),
             mass_deletion: self.last_mass_deletion(accepted_until),
             needed_quota,
@@ -43,19 +40,12 @@ impl Catalogue {
         }
     }
 
-    pub(crate) fn last_deletion(&self) -> Option<Timestamp> {
-        self.all().filter_map(Object::deleted).max()
-    }
-
     /// Checks the end of each day's deletions. The times are on the disk, so a restart or a move hides nothing.
     fn last_mass_deletion(&self, accepted_until: Timestamp) -> Option<Timestamp> {
         let MassDeletions { mut searched_until, mut latest } = self.mass_deletions.get();
-        let mut ends: BTreeMap<u64, Timestamp> = BTreeMap::new();
-        let is_new = |deleted: &Timestamp| *deleted > accepted_until && *deleted >= searched_until;
-        for deleted in self.all().filter_map(Object::deleted).filter(is_new) {
-            ends.entry(deleted.0 / DAY_MS).and_modify(|end| *end = deleted.max(*end)).or_insert(deleted);
-        }
-        for end in ends.into_values() {
+        let is_new = |end: &Timestamp| *end > accepted_until && *end >= searched_until;
+        let ends = Vec::from_iter(self.timeline().days().map(|day| day.last).filter(is_new));
+        for end in ends {
             if self.is_mass_deletion(Timestamp(end.0.saturating_sub(DAY_MS)).max(accepted_until), end) {
                 latest = Some(end);
             }
@@ -81,7 +71,14 @@ impl Catalogue {
         // restic deletes an object after a failed upload. Such an object is new, and belongs to no backup yet.
         let is_lost = |object: &Object<'_>| is_deleted(object) && object.arrived() <= last_snapshot.max(after);
         let (mut old, mut all, mut repacked) = (Balance::default(), Balance::default(), 0);
+        let days = Vec::from_iter(self.timeline().days().filter(|day| day.last > after && day.first <= end));
+        let lost_max: u64 = days.iter().map(|day| day.pack_bytes).sum();
+        let old_lost_max: u64 = days.iter().filter(|day| day.oldest <= after).map(|day| day.pack_bytes).sum();
         for pack in self.of_kind(ObjectKind::Data) {
+            if all.left >= lost_max && old.left >= old_lost_max {
+                // The remaining packs cannot change the result, so a small deletion visits only a few.
+                break;
+            }
             let size = pack.entry.size;
             let (lost, left) = (if is_lost(&pack) { size } else { 0 }, if is_left(&pack) { size } else { 0 });
             all.add(lost, left);
@@ -104,6 +101,7 @@ impl Catalogue {
 mod tests {
     use bursar_domain::Hash;
     use bursar_protocol::{ObjectKey, ObjectKind::*};
+    use bursar_testing::Dice;
 
     use super::*;
     use crate::state::Stored;
@@ -116,6 +114,36 @@ mod tests {
             catalogue.add(Stored { key, arrived: time(arrived), deleted: deleted.map(time) }, size);
         }
         catalogue.usage(Timestamp(0), None).mass_deletion.is_some()
+    }
+
+    #[test]
+    fn sums_follow_any_order_of_changes() {
+        for seed in 0..200 {
+            let mut dice = Dice::new(seed);
+            let mut catalogue = Catalogue::default();
+            for step in 1..60 {
+                let time = Timestamp((step + dice.below(4)) * DAY_MS / 4);
+                let key = ObjectKey { kind: dice.pick(&[Data, Data, Snapshots, Locks]), id: Hash([dice.below(8) as u8; 32]) };
+                let existing =
+                    catalogue.with_key(key).next().map(|object| (object.file, object.entry, object.periods.hidden(time)));
+                match existing {
+                    None => catalogue.add(Stored { key, arrived: time, deleted: None }, dice.below(100)),
+                    Some((file, ..)) if dice.chance(40) => _ = catalogue.remove(file),
+                    Some((file, entry, hidden)) => _ = catalogue.insert(file, entry, hidden),
+                }
+                if dice.chance(50) {
+                    continue;
+                }
+                let usage = catalogue.usage(Timestamp(0), None);
+                let previous =
+                    catalogue.of_kind(Snapshots).map(|it| Some(it.arrived())).filter(|at| *at < usage.last_snapshot).max();
+                let is_received =
+                    |it: &Object<'_>| Some(it.arrived()) > previous.flatten() && Some(it.arrived()) <= usage.last_snapshot;
+                let received = catalogue.all().filter(|object| object.is_shared()).filter(is_received);
+                assert_eq!(usage.received_bytes, received.map(|object| object.entry.size).sum::<u64>(), "seed {seed}");
+                assert_eq!(usage.last_deletion, catalogue.all().filter_map(Object::deleted).max(), "seed {seed}");
+            }
+        }
     }
 
     const SNAPSHOT: (ObjectKind, u64, u64, Option<u64>) = (Snapshots, 1, 2, None);

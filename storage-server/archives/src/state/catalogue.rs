@@ -3,17 +3,25 @@
 //! A catalogue follows the records of its copy, not the files. A damaged or vanished object therefore stays listed: restic
 //! would prune the data of a snapshot that is left out. Only an operator can give it up.
 
-use std::{cell::Cell, collections::BTreeMap, mem};
+use std::{
+    borrow::Borrow,
+    cell::{Cell, RefCell, RefMut},
+    cmp::Ordering,
+    collections::BTreeSet,
+    ops::Bound,
+};
 
 use bursar_domain::{Hash, Timestamp};
 use bursar_protocol::{ObjectKey, ObjectKind, ObjectName};
 
-use super::{Entry, Periods, Stored};
+use super::{Change, Entry, Periods, Stored, timeline::Timeline};
 
 #[derive(Default)]
 pub(crate) struct Catalogue {
-    /// After a merge, a key can be visible twice.
-    objects: BTreeMap<Stored, Record>,
+    /// After a merge, a key can be visible twice. The records are boxed, because up to half of a tree is empty.
+    objects: BTreeSet<Box<Record>>,
+    /// `None` until it is needed, and after a change that it cannot follow.
+    timeline: RefCell<Option<Timeline>>,
     /// Without the trash and the locks.
     pub(crate) bytes: u64,
     pub(crate) trash_bytes: u64,
@@ -25,13 +33,19 @@ pub(crate) struct Catalogue {
     pub(super) trash_digest: u128,
 }
 
-#[derive(PartialEq, Eq)]
+/// Its file identifies it.
 struct Record {
-    entry: Entry,
+    file: Stored,
+    size: u64,
+    /// Zero if it is unknown, which takes less room than an [`Entry`].
+    hash: Hash,
     periods: Periods,
 }
 
-#[derive(Clone, Copy)]
+// The next size that the allocator offers is 160 bytes.
+const _: () = assert!(size_of::<Record>() <= 128);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Object<'c> {
     pub(crate) file: Stored,
     pub(crate) entry: Entry,
@@ -48,19 +62,51 @@ pub(crate) struct MassDeletions {
 /// The other fields are derived.
 impl PartialEq for Catalogue {
     fn eq(&self, other: &Self) -> bool {
-        self.objects == other.objects
+        self.all().eq(other.all())
     }
 }
 
 impl Eq for Catalogue {}
 
 impl Record {
-    const fn of(&self, file: Stored) -> Object<'_> {
-        Object { file, entry: self.entry, periods: &self.periods }
+    fn object(&self) -> Object<'_> {
+        let hash = Some(self.hash).filter(|hash| *hash != Hash::ZERO);
+        Object { file: self.file, entry: Entry { size: self.size, hash }, periods: &self.periods }
     }
 }
 
+impl Borrow<Stored> for Box<Record> {
+    fn borrow(&self) -> &Stored {
+        &self.file
+    }
+}
+
+impl Ord for Record {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.file.cmp(&other.file)
+    }
+}
+
+impl PartialOrd for Record {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for Record {
+    fn eq(&self, other: &Self) -> bool {
+        self.file == other.file
+    }
+}
+
+impl Eq for Record {}
+
 impl Object<'_> {
+    /// The change that adds it to a journal.
+    pub(crate) fn as_change(self) -> Change {
+        Change::Object(self.name(), self.entry, self.periods.clone())
+    }
+
     pub(crate) fn name(self) -> ObjectName {
         self.file.name()
     }
@@ -111,19 +157,21 @@ impl Catalogue {
     /// Adds or changes an object, and returns its former entry.
     pub(crate) fn insert(&mut self, file: Stored, entry: Entry, periods: Periods) -> Option<Entry> {
         let former = self.remove(file);
-        let record = Record { entry, periods };
-        self.count(record.of(file), u64::saturating_add);
+        let record = Box::new(Record { file, size: entry.size, hash: entry.hash.unwrap_or(Hash::ZERO), periods });
+        self.count(record.object(), u64::saturating_add);
+        self.timeline.get_mut().take_if(|timeline| timeline.add(record.object()).is_err());
         if !file.is_lock() {
             self.latest = self.latest.max(record.periods.last_change());
         }
-        self.objects.insert(file, record);
+        self.objects.insert(record);
         former
     }
 
     pub(crate) fn remove(&mut self, file: Stored) -> Option<Entry> {
-        let former = self.objects.remove(&file)?;
-        self.count(former.of(file), u64::saturating_sub);
-        Some(former.entry)
+        let former = self.objects.take(&file)?;
+        self.count(former.object(), u64::saturating_sub);
+        self.timeline.get_mut().take_if(|timeline| timeline.remove(former.object()).is_err());
+        Some(former.object().entry)
     }
 
     /// Adds an object to the sums, or takes it from them.
@@ -145,8 +193,19 @@ impl Catalogue {
         }
     }
 
-    pub(super) fn shrink_to_fit(&mut self) {
-        self.objects = mem::take(&mut self.objects).into_iter().collect();
+    pub(crate) fn timeline(&self) -> RefMut<'_, Timeline> {
+        RefMut::map(self.timeline.borrow_mut(), |timeline| timeline.get_or_insert_with(|| Timeline::of(self)))
+    }
+
+    /// The time that counts for the expiry of the newest object in the trash.
+    pub(crate) fn last_deletion(&self) -> Option<Timestamp> {
+        self.timeline().days().next_back().map(|day| day.last)
+    }
+
+    /// The objects that have been in the trash since `horizon`.
+    pub(crate) fn expired(&self, horizon: Timestamp) -> impl Iterator<Item = Object<'_>> {
+        let has_any = self.timeline().days().next().is_some_and(|day| day.first <= horizon);
+        has_any.then(|| self.all().filter(move |object| object.is_expired(horizon))).into_iter().flatten()
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -154,7 +213,7 @@ impl Catalogue {
     }
 
     pub(crate) fn get(&self, file: Stored) -> Option<Object<'_>> {
-        self.objects.get(&file).map(|record| record.of(file))
+        self.objects.get(&file).map(|record| record.object())
     }
 
     pub(crate) fn named(&self, name: &ObjectName) -> Option<Object<'_>> {
@@ -163,12 +222,13 @@ impl Catalogue {
 
     /// The object of the same upload as this file, which another copy can have under another name.
     pub(crate) fn counterpart(&self, file: Stored) -> Option<Object<'_>> {
-        self.with_key(file.key).find(|object| object.file.arrived == file.arrived && !object.periods.is_spare())
+        let mut files = self.from(Bound::Included(file.upload())).take_while(|object| object.file.upload() == file.upload());
+        files.find(|object| !object.periods.is_spare())
     }
 
     /// Includes the spare files.
     pub(crate) fn all(&self) -> impl Iterator<Item = Object<'_>> {
-        self.objects.iter().map(|(file, record)| record.of(*file))
+        self.objects.iter().map(|record| record.object())
     }
 
     /// Includes the trash and the spare files.
@@ -182,14 +242,24 @@ impl Catalogue {
         all.filter(|object| !object.periods.is_spare())
     }
 
+    /// The objects whose ID begins with a byte. It includes the spare files.
+    pub(crate) fn with_first_byte(&self, kind: ObjectKind, byte: u8) -> impl Iterator<Item = Object<'_>> {
+        let mut id = Hash::ZERO;
+        id.0[0] = byte;
+        self.starting_at(ObjectKey { kind, id }).take_while(move |object| object.kind() == kind && object.key().id.0[0] == byte)
+    }
+
     /// In the order of their files, from the beginning or after `last`.
-    pub(crate) fn packs_after(&self, last: Option<Stored>) -> impl Iterator<Item = Object<'_>> {
-        let first = last.map_or(ObjectKey { kind: ObjectKind::Data, id: Hash::ZERO }, |last| last.key);
-        self.starting_at(first).take_while(|object| object.kind() == ObjectKind::Data).filter(move |pack| Some(pack.file) > last)
+    pub(crate) fn after(&self, last: Option<Stored>) -> impl Iterator<Item = Object<'_>> {
+        self.from(last.map_or(Bound::Unbounded, Bound::Excluded))
     }
 
     fn starting_at(&self, key: ObjectKey) -> impl Iterator<Item = Object<'_>> {
-        self.objects.range(Stored { key, arrived: Timestamp(0), deleted: None }..).map(|(file, record)| record.of(*file))
+        self.from(Bound::Included(Stored { key, arrived: Timestamp(0), deleted: None }))
+    }
+
+    fn from(&self, start: Bound<Stored>) -> impl Iterator<Item = Object<'_>> {
+        self.objects.range((start, Bound::Unbounded)).map(|record| record.object())
     }
 
     pub(crate) fn visible(&self, kind: ObjectKind) -> impl Iterator<Item = Object<'_>> {
@@ -225,7 +295,7 @@ impl Catalogue {
     /// The name of an object in the trash of a copy without a journal. It can be added and deleted twice within one millisecond.
     pub(crate) fn in_trash(&self, file: Stored, deleted: Timestamp) -> Stored {
         let mut names = (0..).map(|later_ms| Stored { deleted: Some(deleted.plus_ms(later_ms)), ..file });
-        names.find(|name| !self.objects.contains_key(name)).expect("the catalogue is finite")
+        names.find(|name| !self.objects.contains(name)).expect("the catalogue is finite")
     }
 }
 

@@ -29,6 +29,8 @@ pub(crate) struct Account {
     pub(super) repair_deadlines: BTreeMap<ObjectName, Instant>,
     /// Whether an audit has run since the store point came online, and since the last failed change.
     pub(super) is_audited: bool,
+    /// When its files were last compared with its state.
+    pub(super) compared_at: Option<Instant>,
     /// How often objects were replaced or deleted. A reader sees by it that its file may be outdated.
     pub(super) replacements: u64,
     /// Whether the home is taking objects back from its mirror.
@@ -63,6 +65,8 @@ pub(crate) struct Accounts {
     pub(super) states: States,
     /// The repositories whose usage is to be reported.
     pub(super) changed_usage: BTreeSet<CopyId>,
+    /// The large copies whose files are to be compared in the background.
+    pub(super) uncompared: BTreeSet<CopyId>,
     pub(super) changed_copies: ChangedCopies,
     pub(super) unchecked: UncheckedReads,
     /// When a client last used the store point.
@@ -148,6 +152,7 @@ impl Accounts {
         self.states.take(copy);
         self.incoming.remove(&copy);
         self.missing.remove(&copy);
+        self.uncompared.remove(&copy);
         self.changed_sizes.remove(&copy);
         self.changed_damage.remove(&copy);
     }

@@ -1,27 +1,31 @@
-//! Compares the state of a copy with its files.
+//! Brings the state, the records and the damage of a copy in line with its files.
 //!
-//! An *audit* reads the state from the records, and lists the directory. An object is damaged if it has no file, no known hash, or
+//! An *audit* reads the records, and lists the directories. An object is damaged if it has no file, no known hash, or
 //! the file of another object with its name. A file without an entry is added: a put records its object only after that is durable,
 //! and copies of former versions have no inventory. A journal [decides](State::periods_of_unrecorded) whether clients see it. Only a
 //! stray copy of a repository's file is ignored.
 //!
-//! Requests compare just the files that they use. A difference that is new starts an audit, because there are often more.
+//! An audit holds the lock for long, so it runs only at the first use, for a checkpoint, and if a [comparison](super::comparison) has
+//! found a new difference.
 
 use std::{collections::BTreeSet, io};
 
 use bursar_domain::archive::Generation;
 use bursar_net::Folder;
 use bursar_protocol::ObjectName;
+use tokio::time::Instant;
 use tracing::{error, warn};
 
 use super::{
     Account, LockedCopy,
+    comparison::Differences,
     integrity::{remove_damage_record, write_damage_record},
     inventories::{Found, Inventories, Tails},
 };
 use crate::{
-    layout::{DAMAGED, OBJECT, SEAL, object_names, sync_copy},
+    layout::{DAMAGED, SEAL, object_names, sync_copy},
     object::read_entry,
+    shards::{Sections, sync_shards},
     state::{Change, Entry, Periods, State, Stored, lost_records},
 };
 
@@ -31,11 +35,14 @@ struct Markers {
     damaged: BTreeSet<ObjectName>,
 }
 
-/// How the names of the files differ from a state.
-struct Differences {
-    /// The files that have no entry, or one without a hash.
-    unknown: Vec<ObjectName>,
-    vanished: usize,
+/// What the two files of the records say.
+struct Records {
+    /// `None` if the state in memory stays.
+    state: Option<State>,
+    /// The objects that the file in the directory describes otherwise, because its disk has returned in an older state.
+    suspects: Vec<ObjectName>,
+    tails: Tails,
+    has_gaps: bool,
 }
 
 impl LockedCopy<'_> {
@@ -43,97 +50,50 @@ impl LockedCopy<'_> {
         self.audit_suspects(Vec::new())
     }
 
-    /// Audits the copy if its directory or its inventory differs from the state. That check is much quicker than an audit.
-    pub(crate) fn compare_files(&mut self) -> io::Result<()> {
-        let files = object_names(&*self.folder, OBJECT)?;
-        let Differences { unknown, vanished } = Differences::of(&self.state, &files);
-        let known_vanished = self.damaged_names().iter().filter(|name| files.binary_search(name).is_err()).count();
-        if !unknown.is_empty() || vanished > known_vanished || !self.are_inventories_current() {
-            self.audit()?;
-        }
-        Ok(())
-    }
-
-    /// Like [`compare_files`](Self::compare_files), for a request that can do without it.
-    pub(crate) fn notice_vanished(&mut self) {
-        if let Err(error) = self.compare_files() {
-            warn!(copy = %self.id, %error, "cannot compare the files of a copy with its inventory");
-        }
-    }
-
-    /// Compares the header of one file with the state, and returns what it says. `None` if there is no file.
-    pub(super) fn examine(&mut self, name: &ObjectName) -> io::Result<Option<Entry>> {
-        let found = read_entry(&*self.folder, name)?;
-        self.compare(name, found).map(|()| found)
-    }
-
-    /// Like [`examine`](Self::examine), for a header that was just read.
-    pub(super) fn compare(&mut self, name: &ObjectName, found: Option<Entry>) -> io::Result<()> {
-        let expected = self.state.get(name);
-        if found == expected || self.is_stray(name) {
-            return Ok(());
-        }
-        let supplies_hash = self.lacks_hash(name) && found.is_some_and(|found| found.hash.is_some());
-        if self.is_damaged(name) && !supplies_hash {
-            return Ok(());
-        }
-        if expected.is_some() && found.is_some_and(|found| found.hash.is_none()) {
-            warn!(copy = %self.id, object = %name, error = "cannot read its header", "object is damaged");
-            self.mark_damaged(name);
-            return Ok(());
-        }
-        self.audit_suspects(vec![name.clone()])
-    }
-
-    /// Whether a file is a copy that a person or a tool has made of a repository's file.
-    pub(super) fn is_stray(&self, name: &ObjectName) -> bool {
-        is_foreign(&self.state, name) && self.state.get(name).is_none()
-    }
-
     /// Also compares the headers of `suspects` with their entries.
-    pub(super) fn audit_suspects(&mut self, mut suspects: Vec<ObjectName>) -> io::Result<()> {
+    pub(super) fn audit_suspects(&mut self, suspects: Vec<ObjectName>) -> io::Result<()> {
         let folder = &*self.folder;
-        let files = object_names(folder, OBJECT)?;
-        let has_file = |name: &ObjectName| files.binary_search(name).is_ok();
+        let mut sections = Sections::of(folder)?;
         let inventories = Inventories::of(self.store, self.id, Some(folder));
-        let Found { newest: mut state, outdated, mut tails, has_gaps } = inventories.read()?;
+        let Records { state: mut reread, suspects: outdated, mut tails, has_gaps } = self.read_records(&inventories)?;
+        let state = reread.as_mut().unwrap_or(&mut self.state);
         let known = self.store.account(|accounts| accounts.get(self.id).map(Markers::of));
         if known.is_some() {
             // After a failed sync, a file can look complete although the disk does not have it.
             tails = [0, 1].map(|index| self.writer.tails[index].and(tails[index]));
         }
         let Markers { seal, mut damaged } = known.map_or_else(|| Markers::read(folder), Ok)?;
-        if let Some(outdated) = outdated {
-            suspects.extend(state.objects().filter(|(name, entry)| outdated.get(name) != Some(*entry)).map(|(name, _)| name));
+        let mut differences = Differences::default();
+        while let Some(section) = sections.next(folder)? {
+            differences.add(state, &section);
         }
-        for name in suspects.into_iter().filter(has_file) {
+        let Differences { unknown, vanished } = differences;
+        for name in suspects.into_iter().chain(outdated).filter(|name| !vanished.contains(name)) {
             if read_entry(folder, &name)?.zip(state.get(&name)).is_some_and(|(found, entry)| found.contradicts(entry)) {
                 write_damage_record(folder, &name);
                 damaged.insert(name);
             }
         }
 
-        let Differences { unknown, vanished } = Differences::of(&state, &files);
-        let mut changes = entries_from_headers(folder, &state, &unknown, has_gaps)?;
-        let shows_more = changes.iter().any(|change| shows_new_object(&state, change));
+        let mut changes = entries_from_headers(folder, state, &unknown, has_gaps)?;
+        let shows_more = changes.iter().any(|change| shows_new_object(state, change));
         if shows_more && state.head().position.is_some() {
-            changes.push(self.writer.next_head(self.store, &state, &changes));
+            changes.push(self.writer.next_head(self.store, state, &changes));
             self.store.note_change(self.id);
         }
-        changes.extend(self.writer.unrecorded_deletions.iter().filter(|name| !has_file(name)).cloned().map(Change::Delete));
+        let is_removed = |name: &&ObjectName| state.is_spare(name) || self.writer.unrecorded_deletions.contains(name);
+        changes.extend(vanished.iter().filter(is_removed).cloned().map(Change::Delete));
         changes.extend(self.writer.unrecorded_facts.iter().copied().map(Change::History));
-        if vanished > 0 {
-            let spares = state.catalogue().all().filter(|object| object.periods.is_spare()).map(|spare| spare.name());
-            changes.extend(spares.filter(|name| !has_file(name)).map(Change::Delete));
-        }
         if has_gaps {
-            error!(copy = %self.id, "journal and duplicate are damaged: deleted objects may be visible again, and missing ones unknown");
+            error!(copy = %self.id, "journal and duplicate are damaged or missing: deleted objects may be visible again, and missing ones unknown");
             changes.push(Change::Put(lost_records(), Entry::without_hash(0)));
             damaged.insert(lost_records());
         }
+        // A killed process may have left a shard unsynced, and no later change need sync it.
+        let are_shards_synced = sync_shards(folder, &sections.shards).is_ok();
         // A journal with gaps that was rewritten without these files would let them expire.
-        let may_record = changes.is_empty() || sync_copy(folder).is_ok() || has_gaps;
-        let saved = save(&inventories, &mut state, &changes, tails, may_record);
+        let may_record = changes.is_empty() || (are_shards_synced && sync_copy(folder).is_ok()) || has_gaps;
+        let saved = save(&inventories, state, &changes, tails, may_record);
         if saved.is_complete {
             self.writer.unrecorded_deletions.clear();
             self.writer.unrecorded_facts.clear();
@@ -143,23 +103,48 @@ impl LockedCopy<'_> {
         self.writer.unaudited_changes = 0;
 
         damaged.extend(unknown.into_iter().filter(|name| state.get(name).is_some_and(|entry| entry.hash.is_none())));
-        if vanished > 0 {
-            damaged.extend(state.objects().map(|(name, _)| name).filter(|name| !has_file(name)));
-        }
+        damaged.extend(vanished);
         let is_unneeded = |name: &ObjectName| state.get(name).is_none() || state.is_spare(name);
         damaged.extract_if(.., is_unneeded).for_each(|name| remove_damage_record(folder, &name));
         let markers = Markers { seal: seal.max(state.seal), damaged };
-        self.state = state;
+        if let Some(state) = reread {
+            self.state = state;
+        }
         self.is_state_current = true;
         self.publish_audit(markers);
         Ok(())
     }
 
+    /// The state in memory is exactly that of a journal, so intact files need not be parsed, and damaged ones are written again.
+    fn read_records(&self, inventories: &Inventories<'_>) -> io::Result<Records> {
+        let tails = self.writer.tails;
+        let is_recorded = self.is_state_current && self.state.has_journal() && tails.iter().any(Option::is_some);
+        let from_memory = |tails| Records { state: None, suspects: Vec::new(), tails, has_gaps: false };
+        if is_recorded && inventories.are_intact(&self.state, tails) {
+            return Ok(from_memory(tails.map(|tail| tail.filter(|tail| tail.is_compact(&self.state)))));
+        }
+        let Found { newest, outdated, tails, has_gaps } = inventories.read()?;
+        if is_recorded && (has_gaps || newest.version < self.state.version) {
+            warn!(copy = %self.id, "journal and duplicate have lost records, writing them again");
+            return Ok(from_memory([None; 2]));
+        }
+        let mut suspects = Vec::new();
+        // With a journal, a name never gets other contents.
+        if let Some(outdated) = outdated
+            && !newest.has_journal()
+        {
+            suspects.extend(newest.objects().filter(|(name, entry)| outdated.get(name) != Some(*entry)).map(|(name, _)| name));
+        }
+        Ok(Records { state: Some(newest), suspects, tails, has_gaps })
+    }
+
     fn publish_audit(&self, Markers { seal, damaged }: Markers) {
         let size = self.state.size();
+        let compared_at = Some(Instant::now());
         self.store.account(|accounts| {
             if accounts.get(self.id).is_none() {
-                return accounts.add(self.id, Account { size, seal, damaged, is_audited: true, ..Account::default() });
+                return accounts
+                    .add(self.id, Account { size, seal, damaged, is_audited: true, compared_at, ..Account::default() });
             }
             accounts.change(self.id, |account| {
                 account.repair_deadlines.retain(|name, _| damaged.contains(name));
@@ -167,6 +152,7 @@ impl LockedCopy<'_> {
                 account.seal = seal;
                 account.damaged = damaged;
                 account.is_audited = true;
+                account.compared_at = compared_at;
             });
         });
     }
@@ -182,25 +168,6 @@ impl Markers {
         let seal = folder.names(SEAL)?.iter().filter_map(|name| name.strip_prefix(SEAL)?.parse().ok()).max();
         Ok(Self { seal, damaged: object_names(folder, DAMAGED)?.into_iter().collect() })
     }
-}
-
-impl Differences {
-    fn of(state: &State, files: &[ObjectName]) -> Self {
-        let mut differences = Self { unknown: Vec::new(), vanished: state.len() };
-        for name in files {
-            let entry = state.get(name);
-            differences.vanished -= usize::from(entry.is_some());
-            if entry.map_or_else(|| !is_foreign(state, name), |entry| entry.hash.is_none()) {
-                differences.unknown.push(name.clone());
-            }
-        }
-        differences
-    }
-}
-
-/// Whether a file without an entry is none of the copy's own.
-fn is_foreign(state: &State, name: &ObjectName) -> bool {
-    if state.has_journal() { Stored::parse(name).is_none() } else { Stored::is_derived(name) }
 }
 
 fn entries_from_headers(folder: &dyn Folder, state: &State, names: &[ObjectName], has_gaps: bool) -> io::Result<Vec<Change>> {

@@ -9,7 +9,8 @@ use tracing::{debug, warn};
 
 use super::{ArchiveStore, CopyLock, LockedCopy, StoreError, commit::Edit};
 use crate::{
-    layout::{self, LOST, OBJECT, UPLOAD, file_name, if_found, incoming_name, sync_copy},
+    layout::{self, LOST, UPLOAD, file_name, if_found, incoming_name, sync_copy},
+    shards::{Shard, sync_shards, with_file},
     state::{Change, Fact, Stored},
 };
 
@@ -84,16 +85,21 @@ impl LockedCopy<'_> {
         self.commit(names.into_iter().map(Edit::Remove).collect())
     }
 
-    /// Removes those of the objects that are still damaged. It keeps what is left of their files under another name, because an
-    /// expert may still read it.
+    /// Removes those of the objects that are still damaged.
     pub(crate) fn give_up(&mut self, mut names: Vec<ObjectName>) -> io::Result<()> {
         names.retain(|name| self.is_damaged(name));
-        for name in &names {
-            if_found(self.folder.rename(&file_name(OBJECT, name), &file_name(LOST, name)))?;
-        }
+        self.keep_as_lost(&names)?;
         let uploads = names.iter().filter_map(Stored::parse).filter(|file| !file.is_lock()).map(Stored::upload);
         let facts = uploads.map(Fact::GivenUp).collect();
         self.remove_noting(names, facts)
+    }
+
+    /// Gives the files of damaged objects other names, because an expert may still read them.
+    pub(super) fn keep_as_lost(&self, names: &[ObjectName]) -> io::Result<()> {
+        for name in names {
+            if_found(with_file(&*self.folder, name, |directory, file| directory.rename(file, &file_name(LOST, name))))?;
+        }
+        sync_shards(&*self.folder, &names.iter().filter_map(Shard::of).collect())
     }
 
     /// Removes objects that have been in the trash since `horizon`.

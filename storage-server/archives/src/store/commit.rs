@@ -1,7 +1,7 @@
 //! The only way in which the objects of a complete copy change.
 //!
 //! ```text
-//! record what leaves ──> rename the files ──> sync the directory ──> record what has arrived ──> update the account
+//! record what leaves ──> rename the files ──> sync their directories ──> record what has arrived ──> update the account
 //! ```
 //!
 //! A crash between two steps leaves at most files without entries, which the next [audit](super::audit) adds. An entry without its
@@ -21,7 +21,8 @@ use super::{
     inventories::Durability,
 };
 use crate::{
-    layout::{OBJECT, discard_unfinished_files, file_name, if_found, is_full, sync_copy},
+    layout::{discard_unfinished_files, if_found, is_full},
+    shards::{FilePath, Shard, sync_shards},
     state::{Change, Entry, Fact, Periods, Stored},
 };
 
@@ -71,8 +72,8 @@ struct Steps {
 }
 
 struct FileRename {
-    from: String,
-    to: String,
+    from: FilePath,
+    to: FilePath,
     purpose: Purpose,
 }
 
@@ -131,9 +132,14 @@ impl LockedCopy<'_> {
 
     fn plan(&mut self, edit: Edit, steps: &mut Steps) -> io::Result<()> {
         match edit {
-            Edit::Put(new) if self.state.get(&new.object.name).is_none() => self.plan_install(new, Purpose::Add, steps),
-            Edit::Put(new) => self.plan_install(new, Purpose::Overwrite, steps),
-            Edit::Repair(new) => self.plan_install(new, Purpose::Repair, steps),
+            Edit::Put(new) if self.state.get(&new.object.name).is_none() => self.plan_install(new, Purpose::Add, steps)?,
+            Edit::Put(new) => self.plan_install(new, Purpose::Overwrite, steps)?,
+            Edit::Repair(new) => {
+                if self.has_other_contents(&new.object)? {
+                    self.keep_as_lost(std::slice::from_ref(&new.object.name))?;
+                }
+                self.plan_install(new, Purpose::Repair, steps)?;
+            }
             Edit::Expect(name, entry, periods) => {
                 if self.stored_bytes(&name)?.is_some() {
                     // With a complete entry and a file, no audit would see the damage.
@@ -150,10 +156,10 @@ impl LockedCopy<'_> {
         Ok(())
     }
 
-    fn plan_install(&self, NewFile { file, object, periods }: NewFile, purpose: Purpose, steps: &mut Steps) {
+    fn plan_install(&self, NewFile { file, object, periods }: NewFile, purpose: Purpose, steps: &mut Steps) -> io::Result<()> {
         let entry = Entry::from(&object);
         let former = self.state.get(&object.name);
-        steps.renames.push(FileRename { from: file, to: file_name(OBJECT, &object.name), purpose });
+        steps.renames.push(FileRename { from: FilePath::unsharded(file), to: self.prepare_path(&object.name)?, purpose });
         if former != Some(entry) || periods.is_some() {
             steps.behind.push(self.state.change_of(object.name.clone(), entry, periods));
             steps.must_sync_behind |= former.is_some();
@@ -161,6 +167,21 @@ impl LockedCopy<'_> {
         if former.is_some() {
             steps.replaced.push(object.name);
         }
+        Ok(())
+    }
+
+    /// Where the new file of an object goes. If it has one, that is replaced.
+    fn prepare_path(&self, name: &ObjectName) -> io::Result<FilePath> {
+        let shard = if self.state.has_journal() && self.is_large() { Shard::of(name) } else { None };
+        if (shard.is_some() || self.state.get(name).is_some())
+            && let Some(path) = FilePath::find(&*self.folder, name)?
+        {
+            return Ok(path);
+        }
+        if let Some(shard) = shard {
+            shard.create(&*self.folder)?;
+        }
+        Ok(FilePath::of_object(name, shard))
     }
 
     fn plan_rename(&mut self, from: ObjectName, to: ObjectName, steps: &mut Steps) -> io::Result<()> {
@@ -168,8 +189,8 @@ impl LockedCopy<'_> {
         let Some(entry) = self.state.get(&from) else { return Ok(()) };
         if has_file {
             steps.renames.push(FileRename {
-                from: file_name(OBJECT, &from),
-                to: file_name(OBJECT, &to),
+                from: FilePath::of_object(&from, None),
+                to: FilePath::of_object(&to, None),
                 purpose: Purpose::Rename,
             });
             steps.behind.push(Change::Put(to.clone(), entry));
@@ -187,13 +208,9 @@ impl LockedCopy<'_> {
     }
 
     fn plan_removal(&mut self, name: ObjectName, steps: &mut Steps) -> io::Result<()> {
-        if self.stored_bytes(&name)?.is_some() {
+        if let Some(from) = FilePath::find(&*self.folder, &name)? {
             let temporary = self.temporary()?;
-            steps.renames.push(FileRename {
-                from: file_name(OBJECT, &name),
-                to: temporary.name.clone(),
-                purpose: Purpose::Remove,
-            });
+            steps.renames.push(FileRename { from, to: FilePath::unsharded(temporary.name.clone()), purpose: Purpose::Remove });
             steps.garbage.push(temporary);
         } else {
             self.compare(&name, None)?;
@@ -249,9 +266,9 @@ impl LockedCopy<'_> {
         match self.rename_durably(&steps.renames) {
             Err(error) if is_full(&error) => {
                 for rename in &steps.renames {
-                    if_found(self.folder.remove(&rename.from))?;
+                    if_found(rename.from.access(&*self.folder, |directory, file| directory.remove(file)))?;
                 }
-                sync_copy(&*self.folder)
+                self.sync_directories(&steps.renames).inspect_err(|_| discard_unfinished_files(&*self.folder))
             }
             renamed => renamed,
         }
@@ -263,15 +280,20 @@ impl LockedCopy<'_> {
         for (index, rename) in renames.iter().enumerate() {
             rename.apply(&*self.folder).inspect_err(|_| self.undo(&renames[..index]))?;
         }
-        self.folder.sync().inspect_err(|_| {
+        self.sync_directories(renames).inspect_err(|_| {
             self.undo(renames);
             discard_unfinished_files(&*self.folder);
         })
     }
 
+    fn sync_directories(&self, renames: &[FileRename]) -> io::Result<()> {
+        sync_shards(&*self.folder, &renames.iter().filter_map(|rename| rename.from.shard.or(rename.to.shard)).collect())?;
+        self.folder.sync()
+    }
+
     fn undo(&self, renames: &[FileRename]) {
         for rename in renames.iter().filter(|rename| rename.purpose != Purpose::Overwrite) {
-            let _ = self.folder.rename_new(&rename.to, &rename.from);
+            let _ = rename_to_free_name(&*self.folder, &rename.to, &rename.from);
         }
     }
 
@@ -304,22 +326,32 @@ impl FileRename {
     fn apply(&self, folder: &dyn Folder) -> io::Result<()> {
         let Self { from, to, purpose } = self;
         if *purpose == Purpose::Repair {
-            let _only_if_it_is_a_directory = folder.remove_empty(to);
+            let _only_if_it_is_a_directory = to.access(folder, |directory, file| directory.remove_empty(file));
         }
         match purpose {
             Purpose::Add | Purpose::Overwrite | Purpose::Repair => {
-                folder.rename(from, to)?;
+                match to.shard {
+                    Some(_) => folder.move_file(&from.file, &to.to_string())?,
+                    None => folder.rename(&from.file, &to.file)?,
+                }
                 bursar_net::point!("archive.put.renamed");
             }
             Purpose::Rename => {
-                folder.rename_new(from, to)?;
+                rename_to_free_name(folder, from, to)?;
                 crate::points::visibility_changed();
             }
             Purpose::Remove => {
-                folder.rename_new(from, to)?;
+                rename_to_free_name(folder, from, to)?;
                 bursar_net::point!("archive.object.removed");
             }
         }
         Ok(())
+    }
+}
+
+fn rename_to_free_name(folder: &dyn Folder, from: &FilePath, to: &FilePath) -> io::Result<()> {
+    match from.shard.or(to.shard) {
+        Some(_) => folder.move_file(&from.to_string(), &to.to_string()),
+        None => folder.rename_new(&from.file, &to.file),
     }
 }

@@ -2,14 +2,23 @@
 
 use std::{io, sync::Arc};
 
-use bursar_domain::archive::CopyId;
+use bursar_domain::archive::{CopyId, Size};
+use bursar_net::Folder;
 use bursar_protocol::ArchiveRefusal;
 
-use super::{ArchiveStore, CopyLock, LockedCopy, Shared, StoreError, inventories::Inventories};
+use super::{ArchiveStore, CopyLock, LockedCopy, Shared, StoreError, inventories::Inventories, measure};
 use crate::{
-    inventory::InventoryFile,
-    layout::{self, INCOMING, if_found, incoming_name},
+    layout::{self, INCOMING, OBJECT, SHARD, if_found, incoming_name, object_names},
+    record_file::RecordFile,
 };
+
+/// The objects that an incoming copy has. A large one has too many files to open each.
+pub(super) fn size_of(folder: &dyn Folder) -> io::Result<Size> {
+    if !folder.names(SHARD)?.is_empty() {
+        return Ok(RecordFile::own(folder, true).read()?.unwrap_or_default().state.size());
+    }
+    Ok(Size { bytes: measure(folder, OBJECT)?, objects: object_names(folder, OBJECT)?.len() as u64 })
+}
 
 impl ArchiveStore {
     /// A store for the incoming copies on the same store point. It has the same locks, but its own accounts, which nothing reports.
@@ -60,7 +69,7 @@ impl CopyLock {
     /// `None` if there is no incoming copy.
     pub(crate) fn incoming_has_journal(&self) -> Result<Option<bool>, StoreError> {
         let Some(folder) = if_found(self.store.root()?.open(&incoming_name(self.id)))? else { return Ok(None) };
-        Ok(Some(InventoryFile::has_journal(&*folder)?))
+        Ok(Some(RecordFile::has_journal(&*folder)?))
     }
 }
 

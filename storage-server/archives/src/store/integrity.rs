@@ -48,7 +48,8 @@ impl ArchiveStore {
     }
 
     pub(crate) async fn audit_damage(&self, copy: CopyId) -> Result<Option<Damage>, ArchiveRefusal> {
-        self.in_copy(copy, |copy| Ok(copy.audit().map(|()| copy.store.damage_of(copy.id))?)).await
+        self.compare_files(copy).await?;
+        Ok(self.damage_of(copy))
     }
 
     fn damage_of(&self, copy: CopyId) -> Option<Damage> {

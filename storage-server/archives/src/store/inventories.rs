@@ -3,7 +3,7 @@
 //! A disk that returns in an older state brings an older inventory with it. The duplicate is newer then, and names what is lost. It
 //! also takes the changes that a full or read-only disk refuses. Either file may fall behind; the higher version counts.
 
-use std::{cell::LazyCell, collections::BTreeSet, io};
+use std::{collections::BTreeSet, io};
 
 use bursar_domain::archive::CopyId;
 use bursar_net::Folder;
@@ -12,9 +12,9 @@ use tracing::warn;
 
 use super::{Account, ArchiveStore, CopyLock, LockedCopy};
 use crate::{
-    inventory::{Contents, InventoryFile, Tail, compaction_threshold, text_of, text_of_changes},
     layout::{incoming_name, sync_copy},
     object::is_damage,
+    record_file::{Contents, RecordFile, Tail, compaction_threshold, text_of_changes},
     state::{Change, Fact, Position, State},
 };
 
@@ -74,6 +74,17 @@ impl Found {
         let tails = [own.tail, duplicate.tail.filter(|_| duplicate.state == own.state)];
         Self { newest: own.state, outdated: None, tails, has_gaps: own.has_gaps }
     }
+
+    /// See [`may_continue`]. `remains` is what the damaged file yields alone.
+    fn continued(intact: State, remains: State, damaged: RecordFile<'_>) -> io::Result<Self> {
+        let continued = damaged.read_after(intact)?;
+        Ok(Self { has_gaps: continued.is_none(), newest: continued.unwrap_or(remains), outdated: None, tails: [None; 2] })
+    }
+}
+
+/// Whether one journal is intact but behind, as after a power loss, and the other may be damaged only in batches that both have.
+const fn may_continue(intact: &Contents, damaged: &Contents) -> bool {
+    intact.state.has_journal() && !intact.has_gaps && damaged.has_gaps && damaged.state.version > intact.state.version
 }
 
 impl<'f> Inventories<'f> {
@@ -86,24 +97,34 @@ impl<'f> Inventories<'f> {
         }
     }
 
-    fn files(&self, is_journal: bool) -> [Option<InventoryFile<'_>>; 2] {
-        let duplicate = self.duplicates.as_deref().map(|folder| InventoryFile { folder, name: &self.duplicate_name });
-        [self.folder.map(|folder| InventoryFile::own(folder, is_journal)), duplicate]
+    fn files(&self, is_journal: bool) -> [Option<RecordFile<'_>>; 2] {
+        let duplicate = self.duplicates.as_deref().map(|folder| RecordFile { folder, name: &self.duplicate_name });
+        [self.folder.map(|folder| RecordFile::own(folder, is_journal)), duplicate]
     }
 
     /// A damaged file counts as empty, so that it does not keep a device from its objects. The other file then replaces it, although
     /// that can be older. So a failed read is repeated first.
     pub(super) fn read(&self) -> io::Result<Found> {
-        let read = |file: InventoryFile<'_>| match file.read().or_else(|_| file.read()) {
+        let read = |file: RecordFile<'_>| match file.read().or_else(|_| file.read()) {
             Err(error) if is_damage(&error) => {
                 warn!(copy = %self.copy, file = file.name, %error, "cannot read an inventory");
                 Ok(None)
             }
             contents => contents,
         };
-        let is_journal = self.folder.map_or(Ok(false), InventoryFile::has_journal)?;
-        let [own, duplicate] = self.files(is_journal).map(|file| file.map_or(Ok(None), read).map(Option::unwrap_or_default));
-        let mut found = Found::of(own?, duplicate?);
+        let is_journal = self.folder.map_or(Ok(false), RecordFile::has_journal)?;
+        let [own_file, duplicate_file] = self.files(is_journal);
+        let own = own_file.map_or(Ok(None), read)?.unwrap_or_default();
+        let mut found = if duplicate_file.zip(own.tail).is_some_and(|(file, tail)| file.has_bytes_of(tail)) {
+            Found { newest: own.state, outdated: None, tails: [own.tail; 2], has_gaps: false }
+        } else {
+            let duplicate = duplicate_file.map_or(Ok(None), read)?.unwrap_or_default();
+            match (own_file, duplicate_file) {
+                (Some(file), _) if may_continue(&duplicate, &own) => Found::continued(duplicate.state, own.state, file)?,
+                (_, Some(file)) if may_continue(&own, &duplicate) => Found::continued(own.state, duplicate.state, file)?,
+                _ => Found::of(own, duplicate),
+            }
+        };
         if is_journal && !found.newest.has_journal() {
             found.newest.start_history();
             found.has_gaps = true;
@@ -117,18 +138,26 @@ impl<'f> Inventories<'f> {
 
     /// Rewrites the files that are behind, as far as their disks allow it.
     pub(super) fn catch_up(&self, state: &State, tails: Tails) -> Tails {
-        let text = LazyCell::new(|| text_of(state));
-        let write = |file: InventoryFile<'_>| {
+        let write = |file: RecordFile<'_>| {
             let warn = |error: &io::Error| warn!(copy = %self.copy, file = file.name, %error, "cannot write an inventory");
-            file.write(&text).inspect_err(warn).ok()
+            file.write(state).inspect_err(warn).ok()
         };
         let files = self.files(state.has_journal());
         let mut tails = [0, 1].map(|index| tails[index].or_else(|| files[index].and_then(write)));
         if state.has_journal() {
             // A killed process may have left its last batch unsynced. If both fail, the next change rewrites the files.
             let _ = self.update(state, &mut tails, Durability::Immediate, |_, tail| Ok(tail.ok_or(io::ErrorKind::InvalidData)?));
+            if let (Some(folder), Some(_)) = (self.folder, tails[0]) {
+                RecordFile::mark_journal(folder);
+            }
         }
         tails
+    }
+
+    /// Reads the files that have a tail, and returns whether they still have what was written to them.
+    pub(super) fn are_intact(&self, state: &State, tails: Tails) -> bool {
+        let mut files = self.files(state.has_journal()).into_iter().zip(tails);
+        files.all(|(file, tail)| tail.is_none_or(|tail| file.is_some_and(|file| file.has_bytes_of(tail))))
     }
 
     pub(super) fn rename_duplicate_from(&self, name: &str) -> io::Result<()> {
@@ -146,7 +175,7 @@ impl<'f> Inventories<'f> {
         state: &State,
         tails: &mut Tails,
         durability: Durability,
-        write: impl Fn(InventoryFile<'_>, Option<Tail>) -> io::Result<Tail>,
+        write: impl Fn(RecordFile<'_>, Option<Tail>) -> io::Result<Tail>,
     ) -> io::Result<()> {
         let mut result = Err(io::ErrorKind::NotFound.into());
         for (file, tail) in self.files(state.has_journal()).into_iter().zip(tails) {
@@ -165,7 +194,7 @@ impl<'f> Inventories<'f> {
 impl CopyLock {
     pub(super) fn remove_duplicate(&self) -> io::Result<()> {
         let Some(open) = &self.store.0.open_duplicates else { return Ok(()) };
-        InventoryFile::remove_all(&*open()?, &[incoming_name(self.id), self.id.to_string()])
+        RecordFile::remove_all(&*open()?, &[incoming_name(self.id), self.id.to_string()])
     }
 
     /// What a copy without a directory has lost. A deleted copy has no duplicate.
@@ -202,7 +231,7 @@ impl LockedCopy<'_> {
         self.writer.unaudited_changes += changes.len() as u64;
         let inventories = Inventories::of(self.store, self.id, Some(&*self.folder));
         let lines = text_of_changes(changes, &self.state);
-        let append = |file: InventoryFile<'_>, tail: Option<Tail>| file.append(tail.ok_or(io::ErrorKind::InvalidData)?, &lines);
+        let append = |file: RecordFile<'_>, tail: Option<Tail>| file.append(tail.ok_or(io::ErrorKind::InvalidData)?, &lines);
         if inventories.update(&self.state, &mut self.writer.tails, durability, append).is_ok() {
             return Ok(());
         }
@@ -213,8 +242,7 @@ impl LockedCopy<'_> {
         // The state can have objects whose names are not durable, so the new files are made from the former ones.
         let mut recorded = inventories.read()?.newest;
         changes.iter().for_each(|change| recorded.apply(change));
-        let text = text_of(&recorded);
-        inventories.update(&recorded, &mut self.writer.tails, durability, |file, _| file.write(&text))
+        inventories.update(&recorded, &mut self.writer.tails, durability, |file, _| file.write(&recorded))
     }
 
     /// After an error, the state can be ahead of both files. No client and no other copy may rely on it until one has caught up.
@@ -222,9 +250,8 @@ impl LockedCopy<'_> {
         if !self.state.has_journal() || self.writer.tails.iter().any(Option::is_some) {
             return Ok(());
         }
-        let text = text_of(&self.state);
         let inventories = Inventories::of(self.store, self.id, Some(&*self.folder));
-        inventories.update(&self.state, &mut self.writer.tails, Durability::Immediate, |file, _| file.write(&text))
+        inventories.update(&self.state, &mut self.writer.tails, Durability::Immediate, |file, _| file.write(&self.state))
     }
 
     /// A killed process may have left its last change unsynced. Call it before a client learns that nothing is left to do.

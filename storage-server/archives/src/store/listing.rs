@@ -49,11 +49,11 @@ impl ArchiveStore {
 
     /// Each object of a repository has the name that it would have without a journal, so that clients can tell the trash.
     pub(crate) async fn list_for_device(&self, copy: CopyId) -> Result<Listing, ArchiveRefusal> {
-        let list = |copy: &mut LockedCopy<'_>| Ok(if copy.state.has_journal() { Some(copy.list_journal()?) } else { None });
-        match self.in_copy(copy, list).await? {
-            Some(listing) => Ok(listing),
-            None => self.list(copy).await,
+        if self.head(copy).await?.is_none() {
+            return self.list(copy).await;
         }
+        self.compare_files(copy).await?;
+        self.in_copy(copy, |copy| Ok(copy.list_journal())).await
     }
 
     /// The file of an object in the [listing](Self::list_for_device) for a device.
@@ -130,8 +130,7 @@ impl ArchiveStore {
 }
 
 impl LockedCopy<'_> {
-    fn list_journal(&mut self) -> io::Result<Listing> {
-        self.compare_files()?;
+    fn list_journal(&self) -> Listing {
         let damaged = self.damaged_names();
         let mut listing = Listing::default();
         for (file, Entry { size, hash }) in self.state.objects().filter(|(file, _)| !self.state.is_spare(file)) {
@@ -145,7 +144,7 @@ impl LockedCopy<'_> {
         }
         listing.objects.sort_unstable_by(|one, other| one.name.cmp(&other.name));
         listing.unreadable.sort_unstable();
-        Ok(listing)
+        listing
     }
 
     fn check_listing(&mut self, Listing { mut objects, unreadable }: Listing) -> io::Result<Listing> {

@@ -19,7 +19,7 @@ use tokio::{
 
 use super::{Account, ArchiveStore, JOB_TIMEOUT, StoreError, inventories::Inventories, inventories::Writer, lock, stalled};
 use crate::{
-    layout::{self, OBJECT, file_name, if_found},
+    layout::{self, if_found},
     object::stored_bytes,
     repository::Session,
     state::{Catalogue, State},
@@ -136,6 +136,8 @@ impl CopyLock {
             let _ = copy.remove_temporary_files();
         }
         if !copy.is_state_current {
+            // It is read again, and need not be in memory twice.
+            copy.state = State::default();
             copy.audit()?;
         }
         Ok(copy)
@@ -165,13 +167,18 @@ impl LockedCopy<'_> {
         self.state.catalogue()
     }
 
+    /// See [`Batching::listed_objects`](super::Batching::listed_objects).
+    pub(super) fn is_large(&self) -> bool {
+        self.state.len() > self.store.batching().listed_objects
+    }
+
     pub(crate) fn with_session<T>(&mut self, work: impl FnOnce(&mut Session, &Catalogue) -> T) -> T {
         work(&mut self.session, self.state.catalogue())
     }
 
     /// The bytes of an object that its file has, intact or not. `None` if it has no file.
     pub(crate) fn stored_bytes(&self, name: &ObjectName) -> io::Result<Option<u64>> {
-        stored_bytes(&*self.folder, &file_name(OBJECT, name))
+        stored_bytes(&*self.folder, name)
     }
 
     pub(super) fn change_account(&self, change: impl FnOnce(&mut Account)) {

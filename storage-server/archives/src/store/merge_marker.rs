@@ -30,9 +30,9 @@ impl ArchiveStore {
 }
 
 impl LockedCopy<'_> {
-    /// Whether a client that deletes now may not know all snapshots.
+    /// Whether a client that holds a lock may not know all snapshots.
     pub(crate) fn has_run_from_before_merge(&self) -> bool {
-        self.is_merging() || (self.has_merge_marker() && self.catalogue().has_locks())
+        self.has_merge_marker() && self.catalogue().has_locks()
     }
 
     /// Call it before the lock of a client is stored.
@@ -59,7 +59,7 @@ impl LockedCopy<'_> {
         self.state.get(&Stored::MERGE_MARKER.name()).is_some()
     }
 
-    fn is_merging(&self) -> bool {
+    pub(crate) fn is_merging(&self) -> bool {
         self.store.account(|accounts| accounts.get(self.id).is_some_and(|account| account.is_merging))
     }
 }

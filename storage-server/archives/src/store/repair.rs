@@ -118,9 +118,13 @@ impl LockedCopy<'_> {
         self.commit(known.map(|object| Edit::Expect(object.name.clone(), Entry::from(object), None)).collect())
     }
 
-    /// A file with other contents may be their only copy, so only a person replaces it.
+    /// A file with other contents may be their only copy. Without a journal, it can be a version of the object, so only a person
+    /// replaces it. With one, the repair [keeps](Self::keep_as_lost) it.
     pub(super) fn may_repair(&self, object: &ObjectInfo) -> io::Result<bool> {
-        Ok(self.is_lacking(object)
-            && !read_entry(&*self.folder, &object.name)?.is_some_and(|found| found.contradicts(Entry::from(object))))
+        Ok(self.is_lacking(object) && (self.state.has_journal() || !self.has_other_contents(object)?))
+    }
+
+    pub(super) fn has_other_contents(&self, object: &ObjectInfo) -> io::Result<bool> {
+        Ok(read_entry(&*self.folder, &object.name)?.is_some_and(|found| found.contradicts(Entry::from(object))))
     }
 }

@@ -7,26 +7,33 @@ use bursar_macros::boxed;
 use bursar_protocol::{ArchiveRefusal, ObjectName};
 use tokio::time::Instant;
 
-use super::{ArchiveStore, integrity::or_missing};
-use crate::pacer::{BLOCK_BYTES, Pacer};
+use super::{ArchiveStore, integrity::or_missing, inventories::Inventories};
+use crate::{
+    pacer::{BLOCK_BYTES, Pacer},
+    state::Entry,
+};
 
 /// A store point is busy for this long after a request of a client.
 const BUSY_FOR: Duration = Duration::from_secs(2);
 
+/// About the number of bytes that the check of an object costs.
+pub(crate) const fn weight_of(entry: Entry) -> u64 {
+    entry.size.saturating_add(BLOCK_BYTES as u64)
+}
+
 /// Verifies objects one at a time, at a limited rate. The store reports the damage.
-#[doc(hidden)]
-pub struct Scrubber {
+pub(crate) struct Scrubber {
     store: ArchiveStore,
     pacer: Pacer,
 }
 
 impl Scrubber {
-    pub fn new(store: &ArchiveStore, bytes_per_second: Option<u64>) -> Self {
+    pub(crate) fn new(store: &ArchiveStore, bytes_per_second: Option<u64>) -> Self {
         Self { store: store.clone(), pacer: Pacer::new(bytes_per_second) }
     }
 
-    /// The complete copies with the sum of their [weights](Self::objects). One that cannot be read has none.
-    pub async fn copies(store: &ArchiveStore) -> Result<BTreeMap<CopyId, u64>, ArchiveRefusal> {
+    /// The complete copies with the sum of their [weights](weight_of). One that cannot be read has none.
+    pub(crate) async fn copies(store: &ArchiveStore) -> Result<BTreeMap<CopyId, u64>, ArchiveRefusal> {
         let names = store.run(|store| Ok(store.root()?.names("")?)).await?;
         let mut copies: BTreeMap<_, _> = names.iter().filter_map(|name| Some((CopyId::parse(name)?, 0))).collect();
         for (copy, size) in store.inventory().await? {
@@ -35,20 +42,32 @@ impl Scrubber {
         Ok(copies)
     }
 
-    /// Audits a copy, and returns its objects. The weight of each is about the number of bytes that its check costs.
-    pub async fn objects(&self, copy: CopyId) -> Result<BTreeMap<ObjectName, u64>, ArchiveRefusal> {
+    /// Reads the records of a copy, and compares its files with them.
+    pub(crate) async fn check_records(&self, copy: CopyId) -> Result<(), ArchiveRefusal> {
         self.store.sweep().await;
-        self.store
-            .in_copy(copy, |copy| {
+        let check = self.store.in_copy(copy, |copy| {
+            if !Inventories::of(copy.store, copy.id, Some(&*copy.folder)).are_intact(&copy.state, copy.writer.tails) {
                 copy.audit()?;
-                Ok(copy.state.objects().map(|(name, entry)| (name, entry.size.saturating_add(BLOCK_BYTES as u64))).collect())
-            })
-            .await
+            }
+            Ok(())
+        });
+        check.await?;
+        self.store.compare_files(copy).await
+    }
+
+    /// The next page of a copy's objects. It is empty at the end.
+    pub(crate) async fn objects_after(
+        &self,
+        copy: CopyId,
+        last: Option<ObjectName>,
+    ) -> Result<Vec<(ObjectName, Entry)>, ArchiveRefusal> {
+        let count = self.store.batching().objects;
+        self.store.in_copy(copy, move |copy| Ok(copy.state.objects_after(last.as_ref()).take(count).collect())).await
     }
 
     /// Fails only if it could not find out whether the object is intact.
     #[boxed]
-    pub async fn verify(&mut self, copy: CopyId, name: &ObjectName) -> Result<(), ArchiveRefusal> {
+    pub(crate) async fn verify(&mut self, copy: CopyId, name: &ObjectName) -> Result<(), ArchiveRefusal> {
         if self.store.check(copy, name, &mut self.pacer).await? {
             return Ok(());
         }
@@ -62,7 +81,7 @@ impl Scrubber {
     }
 
     /// Waits for an object of which a client has read only a part, and verifies it.
-    pub async fn verify_next_read(&mut self) -> Result<(), ArchiveRefusal> {
+    pub(crate) async fn verify_next_read(&mut self) -> Result<(), ArchiveRefusal> {
         let object = loop {
             match self.store.account(|accounts| accounts.unchecked.oldest()) {
                 Some(object) => break object,
@@ -77,7 +96,7 @@ impl Scrubber {
     }
 
     /// Whether clients are using the store point.
-    pub fn is_in_the_way(&self) -> bool {
+    pub(crate) fn is_in_the_way(&self) -> bool {
         self.store.account(|accounts| accounts.used_at).is_some_and(|at| at.elapsed() < BUSY_FOR)
     }
 }
@@ -88,10 +107,18 @@ impl ArchiveStore {
     pub async fn scrub(&self, copy: CopyId, bytes_per_second: Option<u64>) -> Result<Option<Damage>, ArchiveRefusal> {
         let mut scrubber = Scrubber::new(self, bytes_per_second);
         let scrub = async {
-            for name in scrubber.objects(copy).await?.into_keys() {
-                scrubber.verify(copy, &name).await?;
+            scrubber.check_records(copy).await?;
+            let mut last = None;
+            loop {
+                let page = scrubber.objects_after(copy, last.take()).await?;
+                if page.is_empty() {
+                    return self.audit_damage(copy).await;
+                }
+                for (name, _) in page {
+                    scrubber.verify(copy, &name).await?;
+                    last = Some(name);
+                }
             }
-            self.audit_damage(copy).await
         };
         or_missing(scrub.await)
     }

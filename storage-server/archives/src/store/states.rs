@@ -6,8 +6,8 @@ use bursar_domain::archive::CopyId;
 
 use crate::state::State;
 
-/// For all copies of a store point. An object takes 136 bytes in a tree that is at least half full.
-const OBJECTS_MAX: usize = 2_000_000;
+/// For all copies of a store point. Several full repositories fit, because it takes many seconds to read one again.
+const OBJECTS_MAX: usize = 20_000_000;
 /// An empty state takes about as much memory as this many objects.
 const EMPTY_WEIGHT: usize = 10;
 
@@ -16,11 +16,17 @@ struct Unused {
     state: State,
 }
 
-#[derive(Default)]
 pub(super) struct States {
     by_copy: BTreeMap<CopyId, Unused>,
     by_age: BTreeMap<u64, CopyId>,
     weight: usize,
+    weight_max: usize,
+}
+
+impl Default for States {
+    fn default() -> Self {
+        Self { by_copy: BTreeMap::new(), by_age: BTreeMap::new(), weight: 0, weight_max: OBJECTS_MAX }
+    }
 }
 
 fn weight_of(state: &State) -> usize {
@@ -39,7 +45,7 @@ impl States {
     pub(super) fn put(&mut self, copy: CopyId, state: State) -> Vec<State> {
         let mut evicted = Vec::from_iter(self.take(copy));
         self.weight += weight_of(&state);
-        while self.weight > OBJECTS_MAX
+        while self.weight > self.weight_max
             && let Some((_, &oldest)) = self.by_age.first_key_value()
         {
             evicted.extend(self.take(oldest));
@@ -65,13 +71,13 @@ mod tests {
     fn large_state() -> State {
         let mut state = State::default();
         let hash = |number: u32| Hash(number.to_be_bytes().repeat(8).try_into().expect("32 bytes"));
-        state.removals = Some((0..OBJECTS_MAX as u32 * 2 / 5).map(|number| (hash(number), 0)).collect());
+        state.removals = Some((0..400).map(|number| (hash(number), 0)).collect());
         state
     }
 
     #[test]
     fn least_recently_used_state_is_evicted() {
-        let mut states = States::default();
+        let mut states = States { weight_max: 1_000, ..States::default() };
         states.put(copy(1), large_state());
         states.put(copy(2), large_state());
         let used = states.take(copy(1)).expect("it fits");

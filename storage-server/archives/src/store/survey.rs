@@ -12,13 +12,13 @@
 use std::{collections::BTreeSet, io};
 
 use bursar_domain::{
-    archive::{CopyId, Size},
+    archive::CopyId,
     unknown_copy::{Contents, Label},
 };
 use bursar_net::Folder;
 use bursar_protocol::{ArchiveRefusal, ObjectKind};
 
-use super::{ArchiveStore, measure};
+use super::{ArchiveStore, incoming};
 use crate::{
     layout::{INCOMING, LABEL, OBJECT, UPLOAD, if_found, incoming_name, object_names, sync_copy},
     object::is_damage,
@@ -48,7 +48,7 @@ impl ArchiveStore {
                 return Ok(Some(Contents { size, is_complete: true, seal, label, is_repository }));
             }
             let Some(folder) = if_found(lock.store.root()?.open(&incoming_name(copy)))? else { return Ok(None) };
-            let size = Size { bytes: measure(&*folder, OBJECT)?, objects: object_names(&*folder, OBJECT)?.len() as u64 };
+            let size = incoming::size_of(&*folder)?;
             Ok(Some(Contents { size, is_complete: false, seal: None, label: None, is_repository: false }))
         })
         .await

@@ -4,7 +4,7 @@ use bursar_domain::{
     archive::{CopyId, Generation},
     store_point::Quota,
 };
-use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, OBJECT_BYTES_MAX, OBJECTS_MAX, ObjectInfo, ObjectName};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, OBJECT_BYTES_MAX, ObjectInfo, ObjectName};
 use bytes::Bytes;
 
 use super::{
@@ -161,8 +161,11 @@ impl LockedCopy<'_> {
             Err(error) if !is_damage(&error) => return Err(error.into()),
             Ok(None) | Err(_) => {}
         }
-        if self.state.get(name).is_none() && self.state.size().objects >= OBJECTS_MAX {
-            return Err(Code::TooManyObjects.because(format!("the archive has {OBJECTS_MAX} objects")).into());
+        // A mirror can have more objects, and a restore from it needs a lock. Those have their own limit.
+        let is_lock = self.state.has_journal() && Stored::parse(name).is_some_and(Stored::is_lock);
+        let objects = self.state.size().objects;
+        if self.state.get(name).is_none() && objects >= self.state.objects_max() && !is_lock {
+            return Err(Code::TooManyObjects.because(format!("the archive has {objects} objects")).into());
         }
         Ok(())
     }

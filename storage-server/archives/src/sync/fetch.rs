@@ -1,7 +1,12 @@
 //! Reads objects of the peer into parts, and turns those into objects.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    sync::Arc,
+};
 
+use bursar_net::Folder;
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectInfo, ObjectName};
 
 use super::{
@@ -117,13 +122,14 @@ impl Replica<'_> {
         let mut batch = self.begin_batch(wanted, limits).await?;
         let mut download = peer.read(request, self.store.batching().bytes).await?;
         let mut chunk = download.next().await;
+        let copy = self.copy;
         let error = loop {
             let pieces = match chunk {
                 Ok(Some(pieces)) => pieces,
                 Ok(None) => break None,
                 Err(error) => break Some(error).filter(|error| error.code() != Some(Code::ObjectDamaged)),
             };
-            let write = self.store.locked(self.copy, move |lock| Ok((batch.write(lock, pieces)?, batch)));
+            let write = self.in_transfer(move || Ok((batch.write(copy, pieces)?, batch)));
             let written;
             (written, chunk) = tokio::join!(biased; write, download.next());
             let accepted;
@@ -140,23 +146,22 @@ impl Replica<'_> {
         }
         let (parts, reservation) = self.store.locked(self.copy, move |lock| Ok(batch.split_off(lock.folder()?))).await?;
         let objects = parts.objects().cloned().collect();
-        self.store.run(move |_| Ok(parts.sync_or_remove()?)).await?;
+        self.in_transfer(move || parts.sync_or_remove()).await?;
         crate::points::parts_synced();
         Ok(ReceivedParts { objects, reservation })
     }
 
     /// Hashes the beginnings that an earlier attempt has left, and removes those that are of no use.
     async fn resume(&self, objects: Vec<ObjectInfo>) -> Result<Vec<Checksum>, ArchiveRefusal> {
-        let find = move |lock: &mut CopyLock| {
-            let folder = lock.folder()?;
+        let find = move |folder: &dyn Folder| {
             let has_part = |object: &ObjectInfo| !matches!(if_found(folder.open_file(&file_name(PART, &object.name))), Ok(None));
             Ok(objects.into_iter().partition::<Vec<_>, _>(has_part))
         };
-        let (begun, new) = self.store.locked(self.copy, find).await?;
+        let (begun, new) = self.with_parts(find).await?;
         let mut wanted = Vec::new();
         for object in begun {
             let name = object.name.clone();
-            let part = self.store.locked(self.copy, move |lock| Ok(open_part(&*lock.folder()?, &name))).await?;
+            let part = self.with_parts(move |folder| Ok(open_part(folder, &name))).await?;
             let checksum = self.store.hash_part(part.filter(|reader| reader.info == object)).await?;
             if checksum.is_none() {
                 self.remove_parts(vec![object.name.clone()]).await?;
@@ -184,7 +189,7 @@ impl Replica<'_> {
     }
 
     pub(super) async fn remove_useless_parts(&self, plan: &Plan) -> Result<(), ArchiveRefusal> {
-        let names = self.store.locked(self.copy, |lock| Ok(object_names(&*lock.folder()?, PART)?)).await?;
+        let names = self.with_parts(|folder| object_names(folder, PART)).await?;
         let mut useless = BTreeSet::from_iter(names);
         for object in plan.fetches() {
             useless.remove(&object.name);
@@ -193,10 +198,28 @@ impl Replica<'_> {
     }
 
     async fn remove_parts(&self, names: Vec<ObjectName>) -> Result<(), ArchiveRefusal> {
-        let remove = move |lock: &mut CopyLock| {
-            let folder = lock.folder()?;
-            Ok(names.iter().try_for_each(|name| if_found(folder.remove(&file_name(PART, name))).map(drop))?)
-        };
-        self.store.locked(self.copy, remove).await
+        self.with_parts(move |folder| names.iter().try_for_each(|name| if_found(folder.remove(&file_name(PART, name))).map(drop)))
+            .await
+    }
+
+    async fn with_parts<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&dyn Folder) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, ArchiveRefusal> {
+        let folder = self.store.locked(self.copy, |lock| lock.folder()).await?;
+        self.in_transfer(move || work(&*folder)).await
+    }
+
+    /// Runs a job without the lock of the copy. If its future is dropped, the next transfer still waits for the job.
+    async fn in_transfer<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> io::Result<T> + Send + 'static,
+    ) -> Result<T, ArchiveRefusal> {
+        let transfer = Arc::clone(&self.transfer);
+        let job = self.store.run(move |_| {
+            let _transfer = transfer;
+            Ok(work()?)
+        });
+        job.await
     }
 }

@@ -9,14 +9,15 @@
 
 use std::collections::BTreeSet;
 
-use bursar_protocol::{OBJECT_BYTES_MAX, OBJECTS_MAX, ObjectKey, ObjectName};
+use bursar_domain::repository::LOCKS_MAX;
+use bursar_protocol::{OBJECT_BYTES_MAX, ObjectKey, ObjectName};
 
 use super::Summary;
 use crate::{
     ClientError,
     channel::malformed,
     record::{fact_of, line},
-    state::{Change, Fact, Head, History, Object, State, Stored},
+    state::{Change, Fact, Head, History, MIRRORED_OBJECTS_MAX, Object, State, Stored},
 };
 
 /// No real history reaches it, and later positions cannot overflow.
@@ -38,10 +39,6 @@ pub(super) struct OfferingCopy<'h> {
     pub(super) damaged: BTreeSet<ObjectName>,
 }
 
-fn change_of(object: Object<'_>) -> Change {
-    Change::Object(object.name(), object.entry, object.periods.clone())
-}
-
 impl OfferingCopy<'_> {
     pub(super) fn changes(&self, caller: Head, wants_whole: bool) -> Vec<u8> {
         let state = self.state;
@@ -51,7 +48,7 @@ impl OfferingCopy<'_> {
         let mut add = |change: Change| text.push_str(&change.line());
         if let Some((position, uploads)) = position.zip(recent) {
             for upload in uploads {
-                add(state.catalogue().counterpart(upload).map_or_else(|| Change::Delete(upload.name()), change_of));
+                add(state.catalogue().counterpart(upload).map_or_else(|| Change::Delete(upload.name()), Object::as_change));
                 if state.has_given_up(upload) {
                     add(Change::History(Fact::GivenUp(upload)));
                 }
@@ -63,7 +60,7 @@ impl OfferingCopy<'_> {
                 .map(Change::History)
                 .for_each(&mut add);
         } else {
-            state.catalogue().all().filter(|object| object.is_shared()).map(change_of).for_each(&mut add);
+            state.catalogue().all().filter(|object| object.is_shared()).map(Object::as_change).for_each(&mut add);
             add(Change::History(Fact::Reset));
             state.history().into_iter().flat_map(History::facts).map(Change::History).for_each(&mut add);
         }
@@ -76,7 +73,7 @@ impl OfferingCopy<'_> {
         let objects = keys.iter().flat_map(|key| self.state.catalogue().with_key(*key)).filter(|object| !object.file.is_lock());
         let given_up = self.state.history().into_iter().flat_map(|history| &history.given_up);
         let facts = given_up.filter(|upload| keys.contains(&upload.key)).map(|upload| Change::History(Fact::GivenUp(*upload)));
-        self.finish(objects.map(change_of).chain(facts).map(|change| change.line()).collect(), Head::UNKNOWN)
+        self.finish(objects.map(Object::as_change).chain(facts).map(|change| change.line()).collect(), Head::UNKNOWN)
     }
 
     fn finish(&self, mut text: String, caller: Head) -> Vec<u8> {
@@ -130,7 +127,7 @@ impl Offer {
             Change::History(Fact::Reset) => self.is_whole = true,
             change => self.state.apply(&change),
         }
-        (self.state.len() as u64 <= 2 * OBJECTS_MAX).then_some(())
+        (self.state.len() as u64 <= MIRRORED_OBJECTS_MAX + LOCKS_MAX).then_some(())
     }
 
     pub(super) fn history(&self) -> &History {

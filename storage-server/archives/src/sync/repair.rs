@@ -85,7 +85,8 @@ impl Replica<'_> {
     }
 
     async fn damaged_entries(&self) -> Result<Vec<(ObjectName, Entry)>, SyncError> {
-        let entries = self.store.in_copy(self.copy, |copy| Ok(copy.compare_files().map(|()| copy.damaged_entries())?)).await?;
+        self.store.compare_files(self.copy).await?;
+        let entries = self.store.in_copy(self.copy, |copy| Ok(copy.damaged_entries())).await?;
         Ok(entries.into_iter().collect())
     }
 

@@ -51,6 +51,9 @@ impl Served {
         if let Operation::Verify(names) = operation {
             return self.verify(&store, names).await;
         }
+        if matches!(operation, Operation::Compare { looks_at_files: true, .. }) && store.head(self.copy).await?.is_some() {
+            store.compare_files(self.copy).await?;
+        }
         let subject = self.subject;
         store
             .in_copy(self.copy, move |copy| {
@@ -102,9 +105,8 @@ impl Served {
 
 /// The caller relies on the head, so that must be durable, and must be the one on the disk.
 fn prepare(copy: &mut LockedCopy<'_>, subject: Subject, operation: &Operation) -> Result<(), StoreError> {
-    let looks_at_files = matches!(operation, Operation::Compare { looks_at_files: true, .. });
-    if copy.state().has_journal() && (looks_at_files || copy.has_replaced_file()) {
-        copy.compare_files()?;
+    if copy.state().has_journal() && copy.has_replaced_file() {
+        copy.audit()?;
     }
     if matches!(operation, Operation::Changes { .. }) {
         copy.start_journal(Timestamp(0))?;

@@ -9,8 +9,8 @@ use std::{
 
 use async_trait::async_trait;
 use bursar_archives::{
-    ArchiveClient, ArchiveService, ArchiveStore, ClientError, Copied, CopyError, Endpoint, Host, HostedStorePoint, LinkFiles,
-    MirrorHost, Mirrors, Pair, Repositories, RepositoryHost, Source, TermsFiles, copy,
+    ArchiveClient, ArchiveService, ArchiveStore, Batching, ClientError, Copied, CopyError, Endpoint, Host, HostedStorePoint,
+    LinkFiles, MirrorHost, Mirrors, Pair, Repositories, RepositoryHost, Source, TermsFiles, copy,
 };
 use bursar_domain::{
     ArchiveGuid, ArchiveId, Cursor, DestinationId, Epoch, MoveId, RepositoryName, Revision, ServerId, StorePointId,
@@ -81,6 +81,8 @@ pub struct Disk {
     pub faults: Faults,
     pub mirror_faults: Faults,
     pub store: ArchiveStore,
+    /// That of the next process.
+    pub batching: Batching,
 }
 
 impl Disk {
@@ -88,13 +90,13 @@ impl Disk {
         let (directory, mirrors, [faults, mirror_faults]) =
             (TempDir::new().unwrap(), TempDir::new().unwrap(), Default::default());
         let store = ArchiveStore::with_duplicates(blocking, opener(&directory, &faults), opener(&mirrors, &mirror_faults));
-        Self { directory, mirrors, faults, mirror_faults, store }
+        Self { directory, mirrors, faults, mirror_faults, store, batching: Batching::default() }
     }
 
     /// The store of a new process.
     pub fn reopen(&self) -> ArchiveStore {
         let (open, open_mirrors) = (opener(&self.directory, &self.faults), opener(&self.mirrors, &self.mirror_faults));
-        ArchiveStore::with_duplicates(Arc::new(TaskBlocking), open, open_mirrors)
+        ArchiveStore::with_duplicates(Arc::new(TaskBlocking), open, open_mirrors).with_batching(self.batching)
     }
 
     pub fn snapshot(&self) -> TempDir {
@@ -134,7 +136,7 @@ fn opener(directory: &TempDir, faults: &Faults) -> impl Fn() -> io::Result<Box<d
     move || Ok(faults.wrap(DiskVolumes.open(&path)?))
 }
 
-fn copy_contents(from: &Path, to: &Path) {
+pub fn copy_contents(from: &Path, to: &Path) {
     assert!(std::process::Command::new("cp").arg("-RT").args([from, to]).status().unwrap().success());
 }
 

@@ -7,9 +7,9 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use bursar_domain::{StorePointId, Timestamp, archive::CopyId};
+use bursar_archives::ScrubPosition;
+use bursar_domain::StorePointId;
 use bursar_net::{Blocking, Files, from_versioned_toml, to_versioned_toml};
-use bursar_protocol::ObjectName;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tracing::warn;
@@ -18,38 +18,11 @@ use crate::member::FleetProjection;
 
 const FILE_BYTES_MAX: usize = 1 << 20;
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Position {
-    /// The start of the last round.
-    pub started_at: Timestamp,
-    pub is_finished: bool,
-    /// The last scrubbed copy of an unfinished round.
-    pub last: Option<CopyId>,
-    /// How far the round has come in the copy after `last`.
-    #[serde(default)]
-    pub current: Option<Progress>,
-    /// Whether the round has left out objects that it could not check.
-    #[serde(default)]
-    pub has_gaps: bool,
-    /// The end of the last round without gaps. If there is none, the start of the first round.
-    #[serde(default)]
-    pub completed_at: Option<Timestamp>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Progress {
-    pub copy: CopyId,
-    pub last_object: ObjectName,
-    pub has_gaps: bool,
-}
-
 #[derive(Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct PositionsFile {
     /// By id. The keys of TOML are strings.
-    store_points: BTreeMap<String, Position>,
+    store_points: BTreeMap<String, ScrubPosition>,
 }
 
 pub(crate) struct ScrubPositions {
@@ -62,13 +35,13 @@ pub(crate) struct ScrubPositions {
 }
 
 impl ScrubPositions {
-    pub(super) async fn load(self: &Arc<Self>, id: StorePointId) -> Option<Position> {
+    pub(super) async fn load(self: &Arc<Self>, id: StorePointId) -> Option<ScrubPosition> {
         let positions = Arc::clone(self);
         self.blocking.run(move || positions.read().store_points.remove(&id.0.to_string())).await.ok()?
     }
 
     /// Also removes the entries of former store points.
-    pub(super) async fn save(self: &Arc<Self>, id: StorePointId, position: Position) {
+    pub(super) async fn save(self: &Arc<Self>, id: StorePointId, position: ScrubPosition) {
         let Some(fleet) = self.fleet_projection.borrow().fleet().cloned() else { return };
         let positions = Arc::clone(self);
         let saving = self.blocking.run(move || {

@@ -3,7 +3,7 @@
 //! The read of a damaged object waits while the other copy can repair it, and is refused otherwise. A pack is the exception: restic
 //! authenticates each blob in it, so it gets what is left of the file, and can save the intact blobs.
 
-use std::{collections::BTreeMap, io, ops::Range};
+use std::{collections::BTreeMap, io, ops::Range, time::Duration};
 
 use async_trait::async_trait;
 use bursar_domain::{archive::CopyId, repository::Access};
@@ -11,12 +11,13 @@ use bursar_protocol::{
     ArchiveRefusal, ArchiveRefusalCode as Code, ByteRange, DATA_BYTES_MAX, ObjectKey, ObjectKind, ObjectName, PAGE_OBJECTS_MAX,
 };
 use bytes::Bytes;
+use tokio::time::timeout;
+use tracing::warn;
 
 use super::{Gate, Pass};
 use crate::{
     ArchiveStore,
-    layout::{OBJECT, file_name},
-    object::{ObjectReader, stored_bytes},
+    object::{ObjectReader, with_other_sizes},
     repository::{Chunks, Contents, ENTRY_BYTES, Entry},
     service::{ChunkSize, Permit},
     state::{Object, Stored},
@@ -25,6 +26,8 @@ use crate::{
 
 /// Longer listings need a permit. Those of locks are never longer, so they never wait.
 const SHORT_LISTING_MAX: usize = 1_000;
+/// How long a listing of packs waits for the check of their files. restic gives a request five minutes.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What the first step of a read finds.
 enum Found<T> {
@@ -42,7 +45,12 @@ impl Gate {
 
     pub(super) async fn list(&self, kind: ObjectKind) -> Result<Contents, ArchiveRefusal> {
         if kind == ObjectKind::Data {
-            self.notice_short_packs().await?;
+            match timeout(CHECK_TIMEOUT, self.notice_short_packs()).await {
+                Ok(checked) => checked?,
+                Err(_) => {
+                    warn!(copy = %self.copy, "cannot measure all packs in time for a listing, leaving the rest to the scrub")
+                }
+            }
         }
         let list = async |entries_max| {
             let list = move |gate: &Self, copy: &mut LockedCopy<'_>, pass: Pass| {
@@ -74,7 +82,7 @@ impl Gate {
                 if last.is_none() {
                     copy.notice_vanished();
                 }
-                let packs = copy.catalogue().packs_after(last).filter(|pack| pack.is_visible(pass.at()));
+                let packs = copy.catalogue().after(last).filter(|it| it.kind() == ObjectKind::Data && it.is_visible(pass.at()));
                 Ok(Vec::from_iter(packs.take(PAGE_OBJECTS_MAX).map(|pack| (pack.file, pack.entry.size))))
             };
             let packs = self.enter(page).await?;
@@ -82,12 +90,8 @@ impl Gate {
             last = Some(*end);
             let is_last_page = packs.len() < PAGE_OBJECTS_MAX;
             let folder = store.folder_of(self.copy).await?;
-            let is_short = move |(name, size): &(ObjectName, u64)| {
-                stored_bytes(&*folder, &file_name(OBJECT, name)).is_ok_and(|found| found != Some(*size))
-            };
-            let short = store
-                .run(move |_| Ok(Vec::from_iter(packs.into_iter().map(|(file, size)| (file.name(), size)).filter(is_short))));
-            let names = short.await?.into_iter().map(|(name, _)| name).filter(|name| !store.is_damaged(self.copy, name));
+            let short = store.run(move |_| Ok(with_other_sizes(&*folder, &packs))).await?;
+            let names = short.into_iter().filter(|name| !store.is_damaged(self.copy, name));
             store.find_damaged(self.copy, names.collect()).await?;
             if is_last_page {
                 return Ok(());

@@ -74,7 +74,7 @@ impl ArchiveStore {
         let copy = terms.home.copy;
         let horizon = terms.trash_horizon;
         let find = move |catalogue: &Catalogue| {
-            let expired = catalogue.all().filter(|object| object.is_expired(horizon));
+            let expired = catalogue.expired(horizon);
             let twins = expired.flat_map(|object| catalogue.with_key(object.key()));
             twins.filter(|twin| !twin.is_expired(horizon)).map(Object::name).collect()
         };
@@ -90,11 +90,7 @@ impl ArchiveStore {
             let catalogue = copy.catalogue();
             let damaged = copy.damaged_names().into_iter().filter_map(|name| catalogue.named(&name));
             let needed: BTreeSet<_> = damaged.filter(|object| !object.is_expired(horizon)).map(Object::key).collect();
-            Ok(catalogue
-                .all()
-                .filter(|object| object.is_expired(horizon) && !needed.contains(&object.key()))
-                .map(Object::name)
-                .collect())
+            Ok(catalogue.expired(horizon).filter(|object| !needed.contains(&object.key())).map(Object::name).collect())
         })
         .await
     }

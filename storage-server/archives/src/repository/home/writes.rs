@@ -74,11 +74,12 @@ impl Gate {
     ) -> Result<(Room, Option<Stored>), StoreError> {
         self.check_write(pass, key, Access::can_add)?;
         self.check_restriction(copy, pass, key)?;
+        let objects_max = copy.state().objects_max();
         let admitted = copy.with_session(|session, catalogue| {
             let existing = catalogue.find(key, None).map(|object| object.file);
             let room = match existing {
                 Some(_) => Room::of_repetition(key.kind),
-                None => Room::of(catalogue, session, pass.terms.quota, key.kind)?,
+                None => Room::of(catalogue, session, pass.terms.quota, objects_max, key.kind)?,
             };
             session.needed_quota = room.needed_quota(size).or(session.needed_quota);
             room.check(size).map(|()| (room, existing))
@@ -201,7 +202,7 @@ impl Gate {
 
     /// A prune lists the snapshots once, just after it has taken its lock, and deletes the packs that they do not need.
     fn check_knows_all_snapshots(copy: &LockedCopy<'_>, pass: &Pass) -> Result<(), StoreError> {
-        let cause = if pass.terms.refuses_deletions {
+        let cause = if pass.terms.refuses_deletions || copy.is_merging() {
             "the repository refuses deletions until its other copies are found and merged. Try again later"
         } else if copy.has_run_from_before_merge() {
             "another copy was merged into the repository while it was locked. Run restic unlock, then the command again"

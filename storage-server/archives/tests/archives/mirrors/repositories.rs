@@ -2,7 +2,9 @@
 
 mod damaged_trash;
 mod journals;
+mod large;
 mod losses;
+mod released;
 mod work;
 
 use std::os::unix::fs::MetadataExt;
@@ -311,6 +313,23 @@ async fn repair_restores_the_merge_marker_of_a_locked_repository() {
     sites.source.mirrors.repair(HOME.copy).await.unwrap();
     assert_eq!(sites.source.damage().await, None);
     assert_only_the_next_prune_deletes(&sites.source, lock, pack).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn merge_marker_that_cannot_be_written_stops_no_repair() {
+    let sites = repositories().await;
+    merge_during_a_prune(&sites).await;
+    journals::convert(&sites.source).await;
+    journals::mirror(&sites).await;
+    sites.source.copy().await.unwrap();
+    let marker = format!("locks.{}.1", Hash::ZERO);
+    sites.source.disk.remove(&file(&marker));
+    sites.source.disk.remove(&file(&objects(&sites.source)[0]));
+    sites.source.damage().await;
+
+    sites.source.mirrors.repair(HOME.copy).await.unwrap();
+
+    assert_eq!(sites.source.damage().await, damaged(1, &marker));
 }
 
 #[tokio::test(start_paused = true)]

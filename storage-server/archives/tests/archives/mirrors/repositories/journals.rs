@@ -9,18 +9,18 @@ use tempfile::TempDir;
 use super::*;
 use crate::faults::EROFS;
 
-async fn with_journals() -> Sites {
+pub(super) async fn with_journals() -> Sites {
     let sites = repositories().await;
     convert(&sites.source).await;
     sites
 }
 
-async fn convert(server: &Server) {
+pub(super) async fn convert(server: &Server) {
     server.disk.store.convert_to_journal(&server.terms.of_copy(server.home()).unwrap()).await.unwrap();
 }
 
 /// The objects that restic sees, without the locks.
-async fn listed(server: &Server) -> Vec<ObjectKey> {
+pub(super) async fn listed(server: &Server) -> Vec<ObjectKey> {
     let mut keys = Vec::new();
     for kind in [Data, Index, Snapshots] {
         let request = RepositoryRequest { repository: NAME, secret: secret(), operation: RepositoryOperation::List(kind) };
@@ -32,7 +32,7 @@ async fn listed(server: &Server) -> Vec<ObjectKey> {
 }
 
 /// Like a round of the scheduler.
-async fn mirror(sites: &Sites) {
+pub(super) async fn mirror(sites: &Sites) {
     if sites.send().await.unwrap() == Comparison::SourceLacksObjects {
         sites.source.mirrors.take_back(sites.source.home()).await.unwrap();
         assert!(is_equal(sites.send().await.unwrap()));
@@ -41,11 +41,11 @@ async fn mirror(sites: &Sites) {
     assert_eq!(listed(&sites.mirror).await, listed(&sites.source).await);
 }
 
-fn journal(server: &Server) -> String {
+pub(super) fn journal(server: &Server) -> String {
     format!("{}/journal", server.home())
 }
 
-async fn empty_trash(server: &Server) -> usize {
+pub(super) async fn empty_trash(server: &Server) -> usize {
     let emptied = Terms { trash_horizon: server.clock.now().plus_ms(1), ..terms(HOME, Access::Backup) };
     server.disk.store.expire_trash(&emptied).await.unwrap()
 }
@@ -147,10 +147,59 @@ async fn home_without_its_journals_gets_its_history_from_the_mirror() {
     mirror(&sites).await;
     sites.source.disk.remove(&journal(&sites.source));
     lose_duplicate_inventories(&mut sites.source);
+    assert_eq!(sites.source.damage().await, damaged(1, "journal"));
 
     mirror(&sites).await;
 
-    assert_eq!(listed(&sites.source).await, [kept]);
+    assert_eq!((listed(&sites.source).await, sites.source.damage().await), (vec![kept], None));
+}
+
+#[tokio::test(start_paused = true)]
+async fn running_server_writes_both_journals_again() {
+    let mut source = with_journals().await.source;
+    let kept = put(&source, Data, "kept", 10).await;
+    delete(&source, put(&source, Index, "deleted", 10).await).await;
+    source.disk.damage(&journal(&source), 40);
+    fs::remove_file(source.disk.mirrors.path().join(HOME.copy.to_string())).unwrap();
+
+    assert_eq!(source.disk.store.scrub(HOME.copy, None).await.unwrap(), None);
+
+    lose_duplicate_inventories(&mut source);
+    assert_eq!((listed(&source).await, source.damage().await), (vec![kept], None));
+}
+
+#[tokio::test(start_paused = true)]
+async fn damaged_journal_continues_a_duplicate_that_is_behind() {
+    let mut source = with_journals().await.source;
+    let kept = put(&source, Data, "kept", 10).await;
+    delete(&source, put(&source, Data, "deleted-before", 10).await).await;
+    let duplicate = source.disk.mirrors.path().join(HOME.copy.to_string());
+    let behind = fs::read_to_string(&duplicate).unwrap();
+    delete(&source, put(&source, Index, "deleted-afterwards", 10).await).await;
+
+    fs::write(duplicate, &behind).unwrap();
+    source.disk.damage(&journal(&source), behind.rfind("put").unwrap());
+    source.restart();
+
+    assert_eq!((listed(&source).await, source.damage().await), (vec![kept], None));
+}
+
+#[tokio::test(start_paused = true)]
+async fn repair_keeps_a_file_with_other_contents_under_another_name() {
+    let sites = with_journals().await;
+    put(&sites.source, Data, "pack", 10).await;
+    put(&sites.source, Index, "index", 10).await;
+    mirror(&sites).await;
+    let disk = &sites.source.disk;
+    let [pack, index] = &objects(&sites.source)[..] else { panic!("two objects") };
+    let misplaced = fs::read(disk.path(&file(index))).unwrap();
+    fs::write(disk.path(&file(pack)), &misplaced).unwrap();
+    assert_eq!(disk.store.scrub(HOME.copy, None).await.unwrap(), damaged(1, pack));
+
+    assert_eq!(sites.source.mirrors.repair(HOME.copy).await.unwrap(), repaired(1, pack, false));
+
+    assert_eq!(disk.store.scrub(HOME.copy, None).await.unwrap(), None);
+    assert_eq!(fs::read(disk.path(&format!("{}/lost.{pack}", HOME.copy))).unwrap(), misplaced);
 }
 
 #[tokio::test(start_paused = true)]

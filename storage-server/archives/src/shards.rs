@@ -1,0 +1,205 @@
+//! Where the file of an object is. All functions block.
+//!
+//! A file system is slow with millions of names in one directory, and ext4 refuses them. So a large repository puts its new files
+//! into 256 *shards*, by the first byte of their IDs. The files that it had until then stay where they are.
+//!
+//! ```text
+//! <copy>/object.data.3f…             is tried first
+//! <copy>/shard.3f/object.data.3f…
+//! ```
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt, io,
+};
+
+use bursar_net::Folder;
+use bursar_protocol::{ObjectKind, ObjectName};
+
+use crate::{
+    layout::{OBJECT, SHARD, file_name, if_found, object_names, sync_copy},
+    state::{Object, State, Stored},
+};
+
+/// A repository has only a few objects of the other kinds.
+const SHARDED_KINDS: [ObjectKind; 3] = [ObjectKind::Data, ObjectKind::Index, ObjectKind::Snapshots];
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Shard(u8);
+
+/// The name of its directory.
+impl fmt::Display for Shard {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{SHARD}{:02x}", self.0)
+    }
+}
+
+impl Shard {
+    /// The only one that can have the file of an object.
+    pub(crate) fn of(name: &ObjectName) -> Option<Self> {
+        Self::of_file(Stored::parse(name)?)
+    }
+
+    pub(crate) fn of_file(file: Stored) -> Option<Self> {
+        SHARDED_KINDS.contains(&file.kind()).then_some(Self(file.key.id.0[0]))
+    }
+
+    pub(crate) fn parse(directory: &str) -> Option<Self> {
+        let shard = Self(u8::from_str_radix(directory.strip_prefix(SHARD)?, 16).ok()?);
+        (shard.to_string() == directory).then_some(shard)
+    }
+
+    /// `None` if it has no directory.
+    pub(crate) fn open(self, folder: &dyn Folder) -> io::Result<Option<Box<dyn Folder>>> {
+        if_found(folder.open(&self.to_string()))
+    }
+
+    /// Durably creates its directory, unless that exists.
+    pub(crate) fn create(self, folder: &dyn Folder) -> io::Result<()> {
+        if self.open(folder)?.is_none() {
+            folder.create(&self.to_string())?;
+            sync_copy(folder)?;
+        }
+        Ok(())
+    }
+}
+
+pub(crate) fn sync_shards(folder: &dyn Folder, shards: &BTreeSet<Shard>) -> io::Result<()> {
+    for shard in shards {
+        if let Some(directory) = shard.open(folder)? {
+            directory.sync()?;
+        }
+    }
+    Ok(())
+}
+
+/// Calls `work` with the directory and the name of an object's file. It must fail with "not found" if there is no such file.
+pub(crate) fn with_file<T>(
+    folder: &dyn Folder,
+    name: &ObjectName,
+    work: impl Fn(&dyn Folder, &str) -> io::Result<T>,
+) -> io::Result<T> {
+    let file = file_name(OBJECT, name);
+    match work(folder, &file) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            let shard = Shard::of(name).ok_or(error)?;
+            work(&*folder.open(&shard.to_string())?, &file)
+        }
+        result => result,
+    }
+}
+
+/// A name in the directory of a copy, or in one of its shards.
+pub(crate) struct FilePath {
+    pub(crate) shard: Option<Shard>,
+    pub(crate) file: String,
+}
+
+impl fmt::Display for FilePath {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.shard {
+            Some(shard) => write!(formatter, "{shard}/{}", self.file),
+            None => formatter.write_str(&self.file),
+        }
+    }
+}
+
+impl FilePath {
+    pub(crate) const fn unsharded(file: String) -> Self {
+        Self { shard: None, file }
+    }
+
+    pub(crate) fn of_object(name: &ObjectName, shard: Option<Shard>) -> Self {
+        Self { shard, file: file_name(OBJECT, name) }
+    }
+
+    /// `None` if the object has no file, not even one that cannot be opened.
+    pub(crate) fn find(folder: &dyn Folder, name: &ObjectName) -> io::Result<Option<Self>> {
+        let file = file_name(OBJECT, name);
+        let is_absent = |directory: &dyn Folder| matches!(if_found(directory.open_file(&file)), Ok(None));
+        // After a single error, the object could get a second file.
+        let is_in = |directory: &dyn Folder| directory.open_file(&file).is_ok() || !is_absent(directory);
+        if is_in(folder) {
+            return Ok(Some(Self::unsharded(file)));
+        }
+        let Some(shard) = Shard::of(name) else { return Ok(None) };
+        let is_in_shard = shard.open(folder)?.is_some_and(|directory| is_in(&*directory));
+        Ok(is_in_shard.then_some(Self { shard: Some(shard), file }))
+    }
+
+    /// Calls `work` with the directory and the name.
+    pub(crate) fn access(&self, folder: &dyn Folder, work: fn(&dyn Folder, &str) -> io::Result<()>) -> io::Result<()> {
+        match self.shard {
+            Some(shard) => work(&*folder.open(&shard.to_string())?, &self.file),
+            None => work(folder, &self.file),
+        }
+    }
+}
+
+/// Lists the files of a copy in [sections](Section), so that the names of a large repository are never all in memory.
+pub(crate) struct Sections {
+    /// Those that have a directory.
+    pub(crate) shards: BTreeSet<Shard>,
+    /// For each section that is still to come, its files in the directory of the copy itself.
+    unsharded: BTreeMap<Option<Shard>, Vec<ObjectName>>,
+}
+
+/// All files for a range of objects.
+pub(crate) struct Section {
+    scope: Scope,
+    /// They are sorted.
+    pub(crate) names: Vec<ObjectName>,
+}
+
+enum Scope {
+    Shard(Shard),
+    AllExcept(BTreeSet<Shard>),
+}
+
+impl Sections {
+    pub(crate) fn of(folder: &dyn Folder) -> io::Result<Self> {
+        let entries = folder.names("")?;
+        let shards: BTreeSet<_> = entries.iter().filter_map(|entry| Shard::parse(entry)).collect();
+        let mut unsharded: BTreeMap<_, _> = shards.iter().copied().map(Some).chain([None]).map(|key| (key, Vec::new())).collect();
+        for name in entries.into_iter().filter_map(|entry| ObjectName::parse(entry.strip_prefix(OBJECT)?).ok()) {
+            let shard = if shards.is_empty() { None } else { Shard::of(&name).filter(|shard| shards.contains(shard)) };
+            unsharded.entry(shard).or_default().push(name);
+        }
+        Ok(Self { shards, unsharded })
+    }
+
+    pub(crate) fn next(&mut self, folder: &dyn Folder) -> io::Result<Option<Section>> {
+        let Some((shard, mut names)) = self.unsharded.pop_first() else { return Ok(None) };
+        let Some(shard) = shard else { return Ok(Some(Section { scope: Scope::AllExcept(self.shards.clone()), names })) };
+        if let Some(directory) = shard.open(folder)? {
+            // No read would find a file in another shard.
+            names.extend(object_names(&*directory, OBJECT)?.into_iter().filter(|name| Shard::of(name) == Some(shard)));
+            names.sort();
+            names.dedup();
+        }
+        Ok(Some(Section { scope: Scope::Shard(shard), names }))
+    }
+}
+
+impl Section {
+    /// The objects in its range that have no file. The state has `known` of its files.
+    pub(crate) fn vanished(&self, state: &State, known: usize) -> Vec<ObjectName> {
+        let has_others = matches!(self.scope, Scope::AllExcept(_));
+        let others = || state.other_names().take(if has_others { usize::MAX } else { 0 });
+        if self.objects(state).count() + others().count() == known {
+            return Vec::new();
+        }
+        let expected = self.objects(state).map(Object::name).chain(others().cloned());
+        expected.filter(|name| self.names.binary_search(name).is_err()).collect()
+    }
+
+    fn objects<'s>(&'s self, state: &'s State) -> Box<dyn Iterator<Item = Object<'s>> + 's> {
+        let catalogue = state.catalogue();
+        match &self.scope {
+            Scope::Shard(shard) => Box::new(SHARDED_KINDS.into_iter().flat_map(|kind| catalogue.with_first_byte(kind, shard.0))),
+            Scope::AllExcept(shards) => Box::new(
+                catalogue.all().filter(|object| Shard::of_file(object.file).is_none_or(|shard| !shards.contains(&shard))),
+            ),
+        }
+    }
+}
