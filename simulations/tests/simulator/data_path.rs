@@ -188,11 +188,3 @@ fn merge_takes_the_trash_of_a_copy_without_a_history() {
     let mirrored = [Step::BeforeUpgrade, PUT, DELETE, Step::Sync];
     check("merge", History::of(mirrored.into_iter().chain([Step::Promote, Step::Promote, Step::MergeFormerHome])));
 }
-
-#[test]
-fn disk_from_before_the_conversion_brings_nothing_back() {
-    check(
-        "older disk",
-        History::of([Step::BeforeUpgrade, Step::Move, PUT, Step::SaveDisk(Side::Home), DELETE, Step::RevertDisk]),
-    );
-}

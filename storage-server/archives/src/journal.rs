@@ -22,7 +22,7 @@
 use crate::{
     record::{fact_of, line},
     record_file::{Contents, Tail},
-    state::{Change, Fact, State},
+    state::{Change, Fact, Head, State},
 };
 
 const FORMAT: &str = "bursar journal 1";
@@ -48,6 +48,7 @@ pub(crate) struct Parser {
     pending: Vec<Change>,
     /// Whether the state comes from another file, and already has the current batch.
     is_skipping: bool,
+    skipped_head: Head,
     /// Whether any line has shown that the file is a journal.
     is_journal: bool,
     has_checkpoint: bool,
@@ -62,6 +63,7 @@ impl Default for Parser {
             state: State::with_history(),
             pending: Vec::new(),
             is_skipping: false,
+            skipped_head: Head::UNKNOWN,
             is_journal: false,
             has_checkpoint: false,
             has_invalid_line: false,
@@ -78,10 +80,18 @@ impl Parser {
 
     pub(crate) fn push(&mut self, line: &[u8]) {
         if self.is_skipping {
-            let versions = fact_of(line).and_then(|fact| fact.strip_prefix("commit ")?.split_once(' '));
-            self.is_skipping = versions.is_none_or(|(_, after)| after.parse() != Ok(self.state.version));
+            self.skip(fact_of(line).unwrap_or_default());
         } else if fact_of(line).and_then(|fact| self.push_fact(fact)).is_none() {
             self.has_invalid_line = true;
+        }
+    }
+
+    /// The version alone could also be that of other batches, which only this file has taken.
+    fn skip(&mut self, fact: &str) {
+        if let Some(Change::History(Fact::Head(head))) = Change::parse(fact) {
+            self.skipped_head = head;
+        } else if let Some((_, version)) = fact.strip_prefix("commit ").and_then(|versions| versions.split_once(' ')) {
+            self.is_skipping = version.parse() != Ok(self.state.version) || self.skipped_head != self.state.head();
         }
     }
 
@@ -135,7 +145,7 @@ mod tests {
     use bursar_protocol::ObjectKey;
 
     use super::*;
-    use crate::state::{Entry, Head, Periods, Position, Stored};
+    use crate::state::{Entry, Periods, Position, Stored};
 
     fn checkpoint(state: &State) -> String {
         super::checkpoint(state).collect()
@@ -176,6 +186,22 @@ mod tests {
                 text[..length].ends_with('\n') && text[..length].lines().next_back().is_some_and(|it| it.contains("commit"));
             assert_eq!(contents.tail.is_some(), is_at_commit, "{length}");
         }
+    }
+
+    #[test]
+    fn only_a_state_of_the_same_history_is_continued() {
+        let (text, states) = a_journal();
+        let continued = |state| {
+            let mut parser = Parser::after(state);
+            text.lines().for_each(|line| parser.push(line.as_bytes()));
+            parser.finish(None)
+        };
+        let earlier = parse(states[1].as_bytes()).state;
+        let mut other = State::with_history();
+        other.version = earlier.version;
+
+        assert_eq!(checkpoint(&continued(earlier).state), states[3]);
+        assert!(continued(other).has_gaps);
     }
 
     #[test]

@@ -30,7 +30,7 @@ use bursar_net::Folder;
 use bursar_protocol::ObjectName;
 use tracing::warn;
 
-use crate::shards::Shard;
+use crate::{object::is_unreadable, shards::Shard};
 
 pub(crate) const OBJECT: &str = "object.";
 pub(crate) const INVENTORY: &str = "inventory";
@@ -47,6 +47,8 @@ const OWN_PREFIXES: [&str; 6] = [OBJECT, DAMAGED, LOST, SEAL, UPLOAD, PART];
 pub(crate) const REPLACEMENT: &str = ".new";
 pub(crate) const INCOMING: &str = ".incoming";
 pub(crate) const DELETED: &str = ".deleted";
+/// See [`Deletion`].
+const SHARDED_FILES_PER_STEP: usize = 1_000;
 
 pub(crate) fn file_name(prefix: &str, name: &ObjectName) -> String {
     format!("{prefix}{name}")
@@ -107,43 +109,69 @@ pub(crate) fn sync_rename(folder: &dyn Folder, from: &str, to: &str) -> io::Resu
     folder.sync().inspect_err(|_| drop(folder.rename_new(to, from)))
 }
 
+/// A large copy is deleted in steps, so that other jobs get its lock in between.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Deletion {
+    Done,
+    /// The call must be repeated.
+    Unfinished,
+}
+
 /// Atomically takes the name from a directory of `copy`, if it exists. [`remove_deleted`] frees its space.
-pub(crate) fn retire(root: &dyn Folder, copy: CopyId, name: &str) -> io::Result<()> {
+pub(crate) fn retire(root: &dyn Folder, copy: CopyId, name: &str) -> io::Result<Deletion> {
     let deleted = format!("{copy}{DELETED}");
-    remove_deleted(root, copy)?;
-    if if_found(root.rename_new(name, &deleted))?.is_some() {
+    let former = remove_deleted(root, copy)?;
+    if former == Deletion::Done && if_found(root.rename_new(name, &deleted))?.is_some() {
         bursar_net::point!("archive.delete.renamed");
         sync_rename(root, name, &deleted)?;
     }
-    Ok(())
+    Ok(former)
 }
 
-pub(crate) fn remove_deleted(root: &dyn Folder, copy: CopyId) -> io::Result<()> {
+pub(crate) fn remove_deleted(root: &dyn Folder, copy: CopyId) -> io::Result<Deletion> {
     let deleted = format!("{copy}{DELETED}");
-    let Some(folder) = if_found(root.open(&deleted))? else { return Ok(()) };
+    let Some(folder) = if_found(root.open(&deleted))? else { return Ok(Deletion::Done) };
     remove_incoming_name_again(root, copy)?;
     // A killed process may have left the rename unsynced. The copy must not come back without a part of its objects.
     root.sync()?;
-    if remove_own_files(&*folder)? { root.remove_empty(&deleted) } else { keep_foreign(root, copy, &deleted) }
-}
-
-/// Returns whether the directory is empty afterwards.
-fn remove_own_files(folder: &dyn Folder) -> io::Result<bool> {
-    let mut is_empty = true;
-    for name in folder.names("")? {
-        if Shard::parse(&name).is_some() && remove_own_files(&*folder.open(&name)?)? {
-            folder.remove_empty(&name)?;
-            continue;
+    let mut allowed = SHARDED_FILES_PER_STEP;
+    for shard in folder.names(SHARD)?.into_iter().filter(|name| Shard::parse(name).is_some()) {
+        let directory = match folder.open(&shard).or_else(|_| folder.open(&shard)) {
+            Err(error) if is_unreadable(&error) => continue,
+            opened => opened?,
+        };
+        allowed -= remove_own_files(&*directory, allowed)?;
+        if allowed == 0 {
+            return Ok(Deletion::Unfinished);
         }
-        let is_own = [INVENTORY, JOURNAL, JOURNAL_MARKER, LABEL].contains(&name.strip_suffix(REPLACEMENT).unwrap_or(&name))
-            || OWN_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
-        match is_own.then(|| folder.remove(&name)) {
-            Some(Ok(())) => {}
-            Some(Err(error)) if folder.open(&name).is_err() => return Err(error),
-            _ => is_empty = false,
+        if directory.names("")?.is_empty() {
+            folder.remove_empty(&shard)?;
         }
     }
-    Ok(is_empty)
+    remove_own_files(&*folder, usize::MAX)?;
+    if folder.names("")?.is_empty() {
+        root.remove_empty(&deleted)?
+    } else {
+        keep_foreign(root, copy, &deleted)?
+    }
+    Ok(Deletion::Done)
+}
+
+/// Returns how many it has removed.
+fn remove_own_files(folder: &dyn Folder, files_max: usize) -> io::Result<usize> {
+    let mut removed = 0;
+    for name in folder.names("")? {
+        let is_own = [INVENTORY, JOURNAL, JOURNAL_MARKER, LABEL].contains(&name.strip_suffix(REPLACEMENT).unwrap_or(&name))
+            || OWN_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
+        if is_own && removed < files_max {
+            match folder.remove(&name) {
+                Ok(()) => removed += 1,
+                Err(error) if folder.open(&name).is_err() => return Err(error),
+                Err(_is_a_directory) => {}
+            }
+        }
+    }
+    Ok(removed)
 }
 
 /// A failed sync drops the rename of a discarded copy, which cannot be undone. The disk then keeps its former name although no

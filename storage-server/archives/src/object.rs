@@ -46,13 +46,13 @@ fn open_file(folder: &dyn Folder, name: &ObjectName) -> io::Result<Box<dyn OpenF
     with_file(folder, name, |directory, file| directory.open_file(file)).map_err(explain_failed_open)
 }
 
-/// A file with wrong permissions is damaged too, and so is a symbolic link.
+/// A file or a directory with wrong permissions is damaged too, and so is a symbolic link.
+pub(crate) fn is_unreadable(error: &io::Error) -> bool {
+    is_damage(error) || matches!(error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::NotADirectory)
+}
+
 fn explain_failed_open(error: io::Error) -> io::Error {
-    if is_damage(&error) || matches!(error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::NotADirectory) {
-        damage(&format!("{FILE_UNREADABLE}: {error}"))
-    } else {
-        error
-    }
+    if is_unreadable(&error) { damage(&format!("{FILE_UNREADABLE}: {error}")) } else { error }
 }
 
 /// Whether a file has contents behind a header that is invalid.
@@ -79,7 +79,7 @@ pub(crate) fn stored_bytes(folder: &dyn Folder, name: &ObjectName) -> io::Result
 pub(crate) fn with_other_sizes(folder: &dyn Folder, objects: &[(Stored, u64)]) -> Vec<ObjectName> {
     let mut names = Vec::new();
     for neighbours in objects.chunk_by(|(one, _), (next, _)| Shard::of_file(*one) == Shard::of_file(*next)) {
-        let shard = Shard::of_file(neighbours[0].0).and_then(|shard| shard.open(folder).ok()?);
+        let shard = Shard::of_file(neighbours[0].0).and_then(|shard| shard.open(folder).ok());
         for (file, size) in neighbours {
             let name = file.name();
             let differs_in = |directory: &dyn Folder| stored_bytes(directory, &name).is_ok_and(|found| found != Some(*size));

@@ -66,35 +66,48 @@ impl Tail {
     }
 }
 
-/// Passes on each chunk. The tail that it returns counts no lines.
-fn read_chunks(file: &dyn OpenFile, mut push: impl FnMut(&[u8])) -> io::Result<Tail> {
-    let size = file.size()?;
-    let mut tail = Tail::default();
-    while tail.offset < size {
-        let chunk = file.read_at(tail.offset, (size - tail.offset).min(CHUNK_BYTES as u64) as usize)?;
-        push(&chunk);
-        tail = tail.after(&chunk);
+/// Reads the next bytes of a file that ends at `size`, and moves `tail` behind them. It counts no lines.
+fn read_chunk(file: &dyn OpenFile, tail: &mut Tail, size: u64) -> io::Result<Vec<u8>> {
+    let chunk = file.read_at(tail.offset, (size - tail.offset).min(CHUNK_BYTES as u64) as usize)?;
+    *tail = tail.after(&chunk);
+    Ok(chunk)
+}
+
+/// Compares a file with the bytes that were written to it. Later batches can be appended meanwhile.
+pub(crate) struct RecordCheck {
+    file: Box<dyn OpenFile>,
+    written: Tail,
+    read: Tail,
+}
+
+impl RecordCheck {
+    /// Reads one chunk. At the end, it returns whether the file is intact.
+    pub(crate) fn step(&mut self) -> Option<bool> {
+        if read_chunk(&*self.file, &mut self.read, self.written.offset).is_err() {
+            return Some(false);
+        }
+        (self.read.offset == self.written.offset).then_some(self.read.checksum == self.written.checksum)
     }
-    Ok(tail)
 }
 
 /// Passes on each complete line. Returns the end of the file if its last line is complete.
 fn read_lines(file: &dyn OpenFile, mut push: impl FnMut(&[u8])) -> io::Result<Option<Tail>> {
     let mut unparsed = Vec::new();
-    let mut count = 0;
-    let tail = read_chunks(file, |chunk| {
-        unparsed.extend_from_slice(chunk);
+    let size = file.size()?;
+    let mut tail = Tail::default();
+    while tail.offset < size {
+        unparsed.extend(read_chunk(file, &mut tail, size)?);
         let mut lines = unparsed.split(|byte| *byte == b'\n');
         let mut rest = lines.next_back().unwrap_or_default().to_vec();
         for line in lines {
             push(line);
-            count += 1;
+            tail.lines += 1;
         }
         // No valid line is that long.
         rest.truncate(CHUNK_BYTES);
         unparsed = rest;
-    })?;
-    Ok(unparsed.is_empty().then_some(Tail { lines: count, ..tail }))
+    }
+    Ok(unparsed.is_empty().then_some(tail))
 }
 
 /// Writes a state into an empty file.
@@ -172,13 +185,22 @@ impl<'f> RecordFile<'f> {
         Ok((!has_gaps).then_some(state))
     }
 
-    /// Whether the file has exactly the bytes that have led to `tail`. The page cache could hide what the disk has lost.
+    /// `None` if the file cannot be opened, or does not end at `written`.
+    pub(crate) fn begin_check(self, written: Tail) -> Option<RecordCheck> {
+        let file = self.folder.open_file(self.name).ok()?;
+        // The page cache can hide what the disk has lost.
+        file.drop_cache();
+        (file.size().ok()? == written.offset).then(|| RecordCheck { file, written, read: Tail::default() })
+    }
+
+    /// Whether the file has exactly the bytes that have led to `tail`.
     pub(crate) fn has_bytes_of(self, tail: Tail) -> bool {
-        let read = |file: Box<dyn OpenFile>| {
-            file.drop_cache();
-            Ok(file.size()? == tail.offset && read_chunks(&*file, |_| {})?.checksum == tail.checksum)
-        };
-        self.folder.open_file(self.name).and_then(read).unwrap_or(false)
+        let Some(mut check) = self.begin_check(tail) else { return false };
+        loop {
+            if let Some(is_intact) = check.step() {
+                return is_intact;
+            }
+        }
     }
 
     /// Creates the file with a state, or replaces it atomically. It is durable after [`sync`](Self::sync).

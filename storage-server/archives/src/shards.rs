@@ -7,6 +7,8 @@
 //! <copy>/object.data.3f…             is tried first
 //! <copy>/shard.3f/object.data.3f…
 //! ```
+//!
+//! The objects of a shard that cannot be read are damaged. Their repairs, and new objects, go into the directory of the copy.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,9 +17,11 @@ use std::{
 
 use bursar_net::Folder;
 use bursar_protocol::{ObjectKind, ObjectName};
+use tracing::warn;
 
 use crate::{
-    layout::{OBJECT, SHARD, file_name, if_found, object_names, sync_copy},
+    layout::{OBJECT, SHARD, file_name, object_names, sync_copy},
+    object::is_unreadable,
     state::{Object, State, Stored},
 };
 
@@ -49,28 +53,37 @@ impl Shard {
         (shard.to_string() == directory).then_some(shard)
     }
 
-    /// `None` if it has no directory.
-    pub(crate) fn open(self, folder: &dyn Folder) -> io::Result<Option<Box<dyn Folder>>> {
-        if_found(folder.open(&self.to_string()))
-    }
-
-    /// Durably creates its directory, unless that exists.
-    pub(crate) fn create(self, folder: &dyn Folder) -> io::Result<()> {
-        if self.open(folder)?.is_none() {
-            folder.create(&self.to_string())?;
-            sync_copy(folder)?;
-        }
-        Ok(())
+    pub(crate) fn open(self, folder: &dyn Folder) -> io::Result<Box<dyn Folder>> {
+        folder.open(&self.to_string())
     }
 }
 
 pub(crate) fn sync_shards(folder: &dyn Folder, shards: &BTreeSet<Shard>) -> io::Result<()> {
     for shard in shards {
-        if let Some(directory) = shard.open(folder)? {
-            directory.sync()?;
-        }
+        shard.open(folder)?.sync()?;
     }
     Ok(())
+}
+
+enum Lookup<T> {
+    Found(T),
+    Absent,
+    Unreadable,
+}
+
+/// A failed access is repeated, so that a single error does not give an object a second file.
+fn look_up<T>(access: impl Fn() -> io::Result<T>) -> io::Result<Lookup<T>> {
+    match access().or_else(|error| if is_unreadable(&error) { access() } else { Err(error) }) {
+        Ok(found) => Ok(Lookup::Found(found)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Lookup::Absent),
+        Err(error) if is_unreadable(&error) => Ok(Lookup::Unreadable),
+        Err(error) => Err(error),
+    }
+}
+
+/// Also if it cannot be opened.
+fn has_file(directory: &dyn Folder, file: &str) -> io::Result<bool> {
+    Ok(!matches!(look_up(|| directory.open_file(file))?, Lookup::Absent))
 }
 
 /// Calls `work` with the directory and the name of an object's file. It must fail with "not found" if there is no such file.
@@ -83,7 +96,7 @@ pub(crate) fn with_file<T>(
     match work(folder, &file) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             let shard = Shard::of(name).ok_or(error)?;
-            work(&*folder.open(&shard.to_string())?, &file)
+            work(&*shard.open(folder)?, &file)
         }
         result => result,
     }
@@ -109,28 +122,48 @@ impl FilePath {
         Self { shard: None, file }
     }
 
-    pub(crate) fn of_object(name: &ObjectName, shard: Option<Shard>) -> Self {
-        Self { shard, file: file_name(OBJECT, name) }
+    pub(crate) fn of_object(name: &ObjectName) -> Self {
+        Self::unsharded(file_name(OBJECT, name))
     }
 
-    /// `None` if the object has no file, not even one that cannot be opened.
+    /// `None` if no directory that can be opened has a file of the object.
     pub(crate) fn find(folder: &dyn Folder, name: &ObjectName) -> io::Result<Option<Self>> {
-        let file = file_name(OBJECT, name);
-        let is_absent = |directory: &dyn Folder| matches!(if_found(directory.open_file(&file)), Ok(None));
-        // After a single error, the object could get a second file.
-        let is_in = |directory: &dyn Folder| directory.open_file(&file).is_ok() || !is_absent(directory);
-        if is_in(folder) {
-            return Ok(Some(Self::unsharded(file)));
+        let path = Self::of_object(name);
+        if has_file(folder, &path.file)? {
+            return Ok(Some(path));
         }
         let Some(shard) = Shard::of(name) else { return Ok(None) };
-        let is_in_shard = shard.open(folder)?.is_some_and(|directory| is_in(&*directory));
-        Ok(is_in_shard.then_some(Self { shard: Some(shard), file }))
+        let Lookup::Found(directory) = look_up(|| shard.open(folder))? else { return Ok(None) };
+        Ok(has_file(&*directory, &path.file)?.then_some(Self { shard: Some(shard), ..path }))
+    }
+
+    /// Where the new file of an object goes: in the place of its former one, or else into its shard if the copy `uses_shards`. It
+    /// durably creates that shard.
+    pub(crate) fn prepare(folder: &dyn Folder, name: &ObjectName, uses_shards: bool) -> io::Result<Self> {
+        let path = Self::of_object(name);
+        let Some(shard) = Shard::of(name) else { return Ok(path) };
+        if has_file(folder, &path.file)? {
+            return Ok(path);
+        }
+        let goes_into_shard = match look_up(|| shard.open(folder)?.open_file(&path.file))? {
+            Lookup::Found(_) => true,
+            Lookup::Absent => uses_shards,
+            Lookup::Unreadable => false,
+        };
+        if !goes_into_shard {
+            return Ok(path);
+        }
+        match folder.create(&shard.to_string()) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+            created => created.and_then(|()| sync_copy(folder))?,
+        }
+        Ok(Self { shard: Some(shard), ..path })
     }
 
     /// Calls `work` with the directory and the name.
-    pub(crate) fn access(&self, folder: &dyn Folder, work: fn(&dyn Folder, &str) -> io::Result<()>) -> io::Result<()> {
+    pub(crate) fn access(&self, folder: &dyn Folder, work: impl FnOnce(&dyn Folder, &str) -> io::Result<()>) -> io::Result<()> {
         match self.shard {
-            Some(shard) => work(&*folder.open(&shard.to_string())?, &self.file),
+            Some(shard) => work(&*shard.open(folder)?, &self.file),
             None => work(folder, &self.file),
         }
     }
@@ -138,8 +171,9 @@ impl FilePath {
 
 /// Lists the files of a copy in [sections](Section), so that the names of a large repository are never all in memory.
 pub(crate) struct Sections {
-    /// Those that have a directory.
+    /// Those that have a directory, unless it has turned out to be unreadable.
     pub(crate) shards: BTreeSet<Shard>,
+    pub(crate) has_unreadable_shard: bool,
     /// For each section that is still to come, its files in the directory of the copy itself.
     unsharded: BTreeMap<Option<Shard>, Vec<ObjectName>>,
 }
@@ -165,17 +199,21 @@ impl Sections {
             let shard = if shards.is_empty() { None } else { Shard::of(&name).filter(|shard| shards.contains(shard)) };
             unsharded.entry(shard).or_default().push(name);
         }
-        Ok(Self { shards, unsharded })
+        Ok(Self { shards, has_unreadable_shard: false, unsharded })
     }
 
     pub(crate) fn next(&mut self, folder: &dyn Folder) -> io::Result<Option<Section>> {
         let Some((shard, mut names)) = self.unsharded.pop_first() else { return Ok(None) };
         let Some(shard) = shard else { return Ok(Some(Section { scope: Scope::AllExcept(self.shards.clone()), names })) };
-        if let Some(directory) = shard.open(folder)? {
+        if let Lookup::Found(files) = look_up(|| object_names(&*shard.open(folder)?, OBJECT))? {
             // No read would find a file in another shard.
-            names.extend(object_names(&*directory, OBJECT)?.into_iter().filter(|name| Shard::of(name) == Some(shard)));
+            names.extend(files.into_iter().filter(|name| Shard::of(name) == Some(shard)));
             names.sort();
             names.dedup();
+        } else {
+            warn!(directory = %shard, "cannot list a directory of a repository, counting its objects as damaged");
+            self.shards.remove(&shard);
+            self.has_unreadable_shard = true;
         }
         Ok(Some(Section { scope: Scope::Shard(shard), names }))
     }

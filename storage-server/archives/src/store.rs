@@ -138,6 +138,8 @@ struct Shared {
     locks: Arc<CopyLocks>,
     /// Only one transfer from another copy at a time writes into a copy.
     transfers: CopyLocks,
+    /// See [`ArchiveStore::incoming`].
+    incoming: Mutex<BTreeMap<CopyId, ArchiveStore>>,
     accounts: Mutex<Accounts>,
     has_changes: watch::Sender<bool>,
     usage_changed: Notify,
@@ -157,6 +159,7 @@ impl Shared {
             jobs: Arc::new(Semaphore::new(JOBS_MAX)),
             locks: Arc::default(),
             transfers: CopyLocks::default(),
+            incoming: Mutex::default(),
             accounts: Mutex::default(),
             has_changes: watch::Sender::new(false),
             usage_changed: Notify::new(),
@@ -227,6 +230,7 @@ impl ArchiveStore {
     /// Has each copy compared with its inventory before its next use. A disk that was offline can return in another state.
     pub fn forget_audits(&self) {
         self.account(Accounts::forget_audits);
+        lock(&self.0.incoming).values().for_each(Self::forget_audits);
     }
 
     /// The bytes that count for the quota: objects, incoming copies, and uploads with their full size.
@@ -339,6 +343,7 @@ impl ArchiveStore {
 fn discover(lock: &mut CopyLock) -> Result<(), StoreError> {
     let copy = lock.id;
     let root = lock.store.root()?;
+    // The task of the deletion, or else the next scrub, removes the rest of a large copy.
     layout::remove_deleted(&*root, copy)?;
     if lock.store.account(|accounts| accounts.incoming(copy)).is_none()
         && let Some(folder) = if_found(root.open(&incoming_name(copy)))?

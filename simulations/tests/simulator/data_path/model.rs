@@ -143,6 +143,11 @@ impl Model {
         self.visible |= other.visible;
     }
 
+    pub fn join_with_rollbacks(&mut self, other: &Self) {
+        self.repeat_rollbacks_of(other);
+        self.join(other);
+    }
+
     pub fn catch_up_with(&mut self, other: &Self) {
         self.take_past(other, |_, of_other| of_other);
         self.visible = other.visible;

@@ -46,6 +46,8 @@ struct Run {
     is_before_upgrade: bool,
     /// The objects for which the model does not predict the current step. It takes over what the device sees.
     left_open: Objects,
+    /// A second result that the current step may have.
+    alternative: Option<Model>,
 }
 
 struct Mirror {
@@ -92,6 +94,7 @@ impl Run {
             saved_disk: None,
             is_before_upgrade: false,
             left_open: Objects::NONE,
+            alternative: None,
         }
     }
 
@@ -100,6 +103,11 @@ impl Run {
         self.is_before_upgrade |= matches!(entry.step, Step::BeforeUpgrade);
         if !self.is_before_upgrade {
             self.upgrade().await?;
+        }
+        if matches!(entry.step, Step::RevertDisk) && self.is_before_upgrade {
+            // Only a journal can tell that the files of an older disk were deleted.
+            self.upgrade().await?;
+            self.deliver_terms(Side::Mirror).await?;
         }
         // An inventory leaves some of its records to the writeback, which is over before a disk has been exchanged.
         let has_error = entry.fault.is_some_and(|fault| fault.effect == Effect::Error);
@@ -338,6 +346,10 @@ impl Run {
         self.risks.harm(Side::Home, former.harmed, Objects::NONE);
         self.note_change();
         if !former.has_changed {
+            // If both copies turn out to lack an object, the deleted ones may have its data, and must stay visible.
+            if !(former.harmed & former.model.visible).is_empty() {
+                self.alternative.insert(self.model.clone()).join_with_rollbacks(&former.model);
+            }
             return self.model.catch_up_with(&former.model);
         }
         let mut other = former.model.clone();

@@ -146,5 +146,6 @@ pub(super) fn discard(lock: &CopyLock, root: &dyn Folder) {
     // The rename must stay even if syncs keep failing. If a step fails, the move still ends with the first error.
     let _ = layout::remove_deleted(root, copy);
     let _ = root.rename_new(&incoming_name(copy), &format!("{copy}{DELETED}")).and_then(|()| layout::remove_deleted(root, copy));
+    lock.store.forget_incoming(copy);
     lock.store.account(|accounts| accounts.set_incoming(copy, None));
 }

@@ -34,7 +34,8 @@ pub(super) async fn copy(
     progress: &(dyn Fn(u64) + Send + Sync),
 ) -> Result<Copied, CopyError> {
     let progress = || progress(target.account(|accounts| accounts.incoming(copy)).unwrap_or(0));
-    let mut replica = Replica { store: target.incoming(), progress: &progress, ..Replica::begin(target, copy, limits).await };
+    let mut replica = Replica { store: target.incoming(copy), progress: &progress, ..Replica::begin(target, copy, limits).await };
+    replica.store.compare_files(copy).await?;
     let resumed_bytes = count_files(&replica).await?;
     let mut settling = Settling::begin();
     loop {
@@ -50,7 +51,13 @@ pub(super) async fn copy(
         settling.end_pass(bytes)?;
     }
     // The first report of the new home needs these sums, and its clients would wait for them.
-    replica.store.in_copy(copy, |copy| Ok(copy.catalogue().last_deletion())).await?;
+    replica
+        .store
+        .in_copy(copy, |copy| {
+            copy.catalogue().prepare_timeline();
+            Ok(())
+        })
+        .await?;
     source.seal().await?;
     crate::points::source_sealed();
     replica.takes_locks = true;

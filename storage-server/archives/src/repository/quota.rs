@@ -8,7 +8,7 @@ use bursar_domain::{repository::LOCKS_MAX, store_point::Quota, wording};
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, OBJECT_BYTES_MAX, ObjectKind};
 
 use super::{recent_puts::RecentPuts, runs::Runs};
-use crate::state::{Catalogue, Object};
+use crate::state::Catalogue;
 
 const LOCK_BYTES_MAX: u64 = 64 << 10;
 /// The room for an index, and for the packs that a prune reads from its cache, as a fraction of the quota.
@@ -79,7 +79,7 @@ impl Room {
         let Quota::Bytes(quota) = quota else { return Ok(unlimited) };
         let (used, trash) = (catalogue.bytes, catalogue.trash_bytes);
         // The quota may have been lowered below what earlier backups have stored.
-        let base = if used > quota { quota.max(backed_up_bytes(catalogue)) } else { quota };
+        let base = if used > quota { quota.max(catalogue.backed_up_bytes()) } else { quota };
         let margin = (base / MARGIN_FRACTION).max(MARGIN_BYTES_MIN);
         let for_prune = base.saturating_add(session.read_bytes.min(base)).saturating_add(margin);
         let limit = match kind {
@@ -131,13 +131,6 @@ impl Room {
             Limit::Trash { quota, .. } => Some(quota.saturating_add((size - self.bytes).div_ceil(TRASH_FACTOR))),
         }
     }
-}
-
-/// The bytes that were there when the last snapshot was accepted.
-fn backed_up_bytes(catalogue: &Catalogue) -> u64 {
-    let last_snapshot = catalogue.of_kind(ObjectKind::Snapshots).map(Object::arrived).max();
-    let objects = catalogue.all().filter(|object| object.is_visible(None) && Some(object.arrived()) <= last_snapshot);
-    objects.map(|object| object.entry.size).sum()
 }
 
 #[cfg(test)]

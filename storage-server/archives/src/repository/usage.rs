@@ -141,6 +141,10 @@ mod tests {
                     |it: &Object<'_>| Some(it.arrived()) > previous.flatten() && Some(it.arrived()) <= usage.last_snapshot;
                 let received = catalogue.all().filter(|object| object.is_shared()).filter(is_received);
                 assert_eq!(usage.received_bytes, received.map(|object| object.entry.size).sum::<u64>(), "seed {seed}");
+                let newest = catalogue.of_kind(Snapshots).map(Object::arrived).max();
+                let backed_up =
+                    catalogue.all().filter(|it| it.is_shared() && it.is_visible(None) && Some(it.arrived()) <= newest);
+                assert_eq!(catalogue.backed_up_bytes(), backed_up.map(|it| it.entry.size).sum::<u64>(), "seed {seed}");
                 assert_eq!(usage.last_deletion, catalogue.all().filter_map(Object::deleted).max(), "seed {seed}");
             }
         }

@@ -22,6 +22,8 @@ pub(crate) struct Catalogue {
     objects: BTreeSet<Box<Record>>,
     /// `None` until it is needed, and after a change that it cannot follow.
     timeline: RefCell<Option<Timeline>>,
+    /// The last result of [`backed_up_bytes`](Self::backed_up_bytes). Each put of a prune in a full repository needs it.
+    backed_up: Cell<BackedUp>,
     /// Without the trash and the locks.
     pub(crate) bytes: u64,
     pub(crate) trash_bytes: u64,
@@ -50,6 +52,12 @@ pub(crate) struct Object<'c> {
     pub(crate) file: Stored,
     pub(crate) entry: Entry,
     pub(crate) periods: &'c Periods,
+}
+
+#[derive(Clone, Copy, Default)]
+struct BackedUp {
+    last_snapshot: Option<Timestamp>,
+    bytes: u64,
 }
 
 /// What the search for mass deletions has found so far.
@@ -183,6 +191,10 @@ impl Catalogue {
         let Some(deleted) = object.deleted() else {
             self.bytes = change(self.bytes, object.entry.size);
             self.visible_digest ^= fingerprint;
+            let backed_up = self.backed_up.get_mut();
+            if Some(object.arrived()) <= backed_up.last_snapshot {
+                backed_up.bytes = change(backed_up.bytes, object.entry.size);
+            }
             return;
         };
         self.trash_bytes = change(self.trash_bytes, object.entry.size);
@@ -191,6 +203,21 @@ impl Catalogue {
         if deleted <= self.mass_deletions.get().searched_until {
             self.mass_deletions.take();
         }
+    }
+
+    /// The visible bytes that were there when the last snapshot was accepted.
+    pub(crate) fn backed_up_bytes(&self) -> u64 {
+        let last_snapshot = self.of_kind(ObjectKind::Snapshots).map(Object::arrived).max();
+        if self.backed_up.get().last_snapshot != last_snapshot {
+            let objects = self.all().filter(|it| it.is_shared() && it.is_visible(None) && Some(it.arrived()) <= last_snapshot);
+            self.backed_up.set(BackedUp { last_snapshot, bytes: objects.map(|object| object.entry.size).sum() });
+        }
+        self.backed_up.get().bytes
+    }
+
+    /// Computes it now, so that no later request waits for that.
+    pub(crate) fn prepare_timeline(&self) {
+        self.timeline();
     }
 
     pub(crate) fn timeline(&self) -> RefMut<'_, Timeline> {

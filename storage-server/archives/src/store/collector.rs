@@ -1,6 +1,6 @@
 //! Removes objects, whole copies and temporary files. No other code takes an object from a complete copy.
 
-use std::{io, mem};
+use std::{collections::BTreeSet, io, mem};
 
 use bursar_domain::{Timestamp, archive::CopyId};
 use bursar_net::Folder;
@@ -9,8 +9,8 @@ use tracing::{debug, warn};
 
 use super::{ArchiveStore, CopyLock, LockedCopy, StoreError, commit::Edit};
 use crate::{
-    layout::{self, LOST, UPLOAD, file_name, if_found, incoming_name, sync_copy},
-    shards::{Shard, sync_shards, with_file},
+    layout::{self, Deletion, LOST, UPLOAD, file_name, if_found, incoming_name, sync_copy},
+    shards::{FilePath, sync_shards},
     state::{Change, Fact, Stored},
 };
 
@@ -45,7 +45,15 @@ impl Drop for Temporary {
 impl ArchiveStore {
     /// Durably deletes a copy, complete or not, if it exists.
     pub async fn delete(&self, copy: CopyId) -> Result<(), ArchiveRefusal> {
-        self.locked(copy, |lock| lock.delete()).await
+        while self.locked(copy, |lock| lock.delete()).await? == Deletion::Unfinished {}
+        Ok(())
+    }
+
+    /// Frees the space of a copy that a former process has deleted.
+    pub(super) async fn finish_deletion(&self, copy: CopyId) -> Result<(), ArchiveRefusal> {
+        let step = |lock: &mut CopyLock| Ok(layout::remove_deleted(&*lock.store.root()?, lock.id)?);
+        while self.locked(copy, step).await? == Deletion::Unfinished {}
+        Ok(())
     }
 
     /// Removes the files of abandoned uploads. One that cannot be removed stays until the next start.
@@ -62,20 +70,25 @@ impl ArchiveStore {
 }
 
 impl CopyLock {
-    fn delete(&self) -> Result<(), StoreError> {
+    fn delete(&self) -> Result<Deletion, StoreError> {
         let copy = self.id;
         let root = self.store.root()?;
         // The duplicate goes first, because without its copy it says that the objects are lost. But a copy that outlasted its
         // seal would accept writes, and then be deleted with them.
-        if self.seal_may_need_duplicate(&*root) {
-            layout::retire(&*root, copy, &copy.to_string())?;
+        if self.seal_may_need_duplicate(&*root) && layout::retire(&*root, copy, &copy.to_string())? == Deletion::Unfinished {
+            return Ok(Deletion::Unfinished);
         }
         self.remove_duplicate().inspect_err(|error| warn!(%copy, %error, "cannot remove the duplicate of an inventory"))?;
-        layout::retire(&*root, copy, &incoming_name(copy))?;
-        layout::retire(&*root, copy, &copy.to_string())?;
+        self.store.forget_incoming(copy);
+        for name in [incoming_name(copy), copy.to_string()] {
+            if layout::retire(&*root, copy, &name)? == Deletion::Unfinished {
+                return Ok(Deletion::Unfinished);
+            }
+        }
         self.store.account(|accounts| accounts.remove(copy));
-        layout::remove_deleted(&*root, copy)?;
-        Ok(root.sync()?)
+        let deletion = layout::remove_deleted(&*root, copy)?;
+        root.sync()?;
+        Ok(deletion)
     }
 }
 
@@ -96,10 +109,14 @@ impl LockedCopy<'_> {
 
     /// Gives the files of damaged objects other names, because an expert may still read them.
     pub(super) fn keep_as_lost(&self, names: &[ObjectName]) -> io::Result<()> {
+        let mut shards = BTreeSet::new();
         for name in names {
-            if_found(with_file(&*self.folder, name, |directory, file| directory.rename(file, &file_name(LOST, name))))?;
+            if let Some(path) = FilePath::find(&*self.folder, name)? {
+                path.access(&*self.folder, |directory, file| directory.rename(file, &file_name(LOST, name)))?;
+                shards.extend(path.shard);
+            }
         }
-        sync_shards(&*self.folder, &names.iter().filter_map(Shard::of).collect())
+        sync_shards(&*self.folder, &shards)
     }
 
     /// Removes objects that have been in the trash since `horizon`.

@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     layout::{discard_unfinished_files, if_found, is_full},
-    shards::{FilePath, Shard, sync_shards},
+    shards::{FilePath, sync_shards},
     state::{Change, Entry, Fact, Periods, Stored},
 };
 
@@ -159,7 +159,12 @@ impl LockedCopy<'_> {
     fn plan_install(&self, NewFile { file, object, periods }: NewFile, purpose: Purpose, steps: &mut Steps) -> io::Result<()> {
         let entry = Entry::from(&object);
         let former = self.state.get(&object.name);
-        steps.renames.push(FileRename { from: FilePath::unsharded(file), to: self.prepare_path(&object.name)?, purpose });
+        let to = if self.state.has_journal() && (self.is_large() || former.is_some()) {
+            FilePath::prepare(&*self.folder, &object.name, self.is_large())?
+        } else {
+            FilePath::of_object(&object.name)
+        };
+        steps.renames.push(FileRename { from: FilePath::unsharded(file), to, purpose });
         if former != Some(entry) || periods.is_some() {
             steps.behind.push(self.state.change_of(object.name.clone(), entry, periods));
             steps.must_sync_behind |= former.is_some();
@@ -170,27 +175,13 @@ impl LockedCopy<'_> {
         Ok(())
     }
 
-    /// Where the new file of an object goes. If it has one, that is replaced.
-    fn prepare_path(&self, name: &ObjectName) -> io::Result<FilePath> {
-        let shard = if self.state.has_journal() && self.is_large() { Shard::of(name) } else { None };
-        if (shard.is_some() || self.state.get(name).is_some())
-            && let Some(path) = FilePath::find(&*self.folder, name)?
-        {
-            return Ok(path);
-        }
-        if let Some(shard) = shard {
-            shard.create(&*self.folder)?;
-        }
-        Ok(FilePath::of_object(name, shard))
-    }
-
     fn plan_rename(&mut self, from: ObjectName, to: ObjectName, steps: &mut Steps) -> io::Result<()> {
         let has_file = self.examine(&from)?.is_some();
         let Some(entry) = self.state.get(&from) else { return Ok(()) };
         if has_file {
             steps.renames.push(FileRename {
-                from: FilePath::of_object(&from, None),
-                to: FilePath::of_object(&to, None),
+                from: FilePath::of_object(&from),
+                to: FilePath::of_object(&to),
                 purpose: Purpose::Rename,
             });
             steps.behind.push(Change::Put(to.clone(), entry));
@@ -349,6 +340,7 @@ impl FileRename {
     }
 }
 
+/// Only a rename within one directory checks that `to` is free.
 fn rename_to_free_name(folder: &dyn Folder, from: &FilePath, to: &FilePath) -> io::Result<()> {
     match from.shard.or(to.shard) {
         Some(_) => folder.move_file(&from.to_string(), &to.to_string()),

@@ -5,7 +5,7 @@
 //! | a request uses a file | its header |
 //! | a backup has ended; the packs are listed; a scrub, a move or a repair begins | the names of all files |
 //!
-//! The directories of a large copy are listed without its lock, and no request of restic waits for that.
+//! The directories of a large copy are listed without its lock, and a backup does not wait for that.
 
 use std::{collections::BTreeSet, io, time::Duration};
 
@@ -75,7 +75,12 @@ impl ArchiveStore {
     #[boxed]
     pub(crate) async fn compare_files(&self, copy: CopyId) -> Result<(), ArchiveRefusal> {
         let compare_at_once = |copy: &mut LockedCopy<'_>| {
-            if copy.is_large() && copy.are_inventories_current() { Ok(false) } else { Ok(copy.compare_files().map(|()| true)?) }
+            // A file that is only behind is rewritten after further changes, or by the scrub.
+            let is_at_once = !copy.is_large() || copy.has_replaced_file();
+            if is_at_once {
+                copy.compare_files()?;
+            }
+            Ok(is_at_once)
         };
         if self.in_copy(copy, compare_at_once).await? {
             return Ok(());
@@ -137,8 +142,10 @@ impl LockedCopy<'_> {
         let mut differences = Differences::default();
         differences.add(&self.state, section);
         differences.vanished.retain(|name| !self.is_damaged(name));
-        let still_differs = |name: &ObjectName| {
-            self.lacks_hash(name) || read_entry(&*self.folder, name).map_or(true, |found| found != self.state.get(name))
+        let still_differs = |name: &ObjectName| match read_entry(&*self.folder, name) {
+            Ok(found) if self.lacks_hash(name) => !self.is_damaged(name) || found.is_some_and(|found| found.hash.is_some()),
+            Ok(found) => found != self.state.get(name),
+            Err(_) => true,
         };
         let is_different = differences.unknown.iter().chain(&differences.vanished).any(still_differs);
         if is_different {

@@ -6,7 +6,7 @@ use bursar_domain::archive::{CopyId, Size};
 use bursar_net::Folder;
 use bursar_protocol::ArchiveRefusal;
 
-use super::{ArchiveStore, CopyLock, LockedCopy, Shared, StoreError, inventories::Inventories, measure};
+use super::{ArchiveStore, CopyLock, LockedCopy, Shared, StoreError, inventories::Inventories, lock, measure};
 use crate::{
     layout::{self, INCOMING, OBJECT, SHARD, if_found, incoming_name, object_names},
     record_file::RecordFile,
@@ -21,8 +21,17 @@ pub(super) fn size_of(folder: &dyn Folder) -> io::Result<Size> {
 }
 
 impl ArchiveStore {
-    /// A store for the incoming copies on the same store point. It has the same locks, but its own accounts, which nothing reports.
-    pub(crate) fn incoming(&self) -> Self {
+    /// The store of an incoming copy. It has the same locks, but its own accounts, which nothing reports. It is kept, so that the
+    /// next attempt of a move need not read the journal again.
+    pub(crate) fn incoming(&self, copy: CopyId) -> Self {
+        lock(&self.0.incoming).entry(copy).or_insert_with(|| self.new_incoming()).clone()
+    }
+
+    pub(crate) fn forget_incoming(&self, copy: CopyId) {
+        let _freed_without_the_mutex = lock(&self.0.incoming).remove(&copy);
+    }
+
+    fn new_incoming(&self) -> Self {
         let Shared { blocking, entropy, open, open_duplicates, batching, jobs, locks, .. } = &*self.0;
         Self(Arc::new(Shared {
             entropy: Arc::clone(entropy),
@@ -60,6 +69,7 @@ impl CopyLock {
         let root = self.store.root()?;
         let incoming = incoming_name(self.id);
         let complete = self.id.to_string();
+        self.store.forget_incoming(self.id);
         bursar_net::point!("archive.copy.complete");
         root.rename_new(&incoming, &complete)?;
         bursar_net::point!("archive.copy.renamed");

@@ -44,10 +44,10 @@ pub(super) fn remove_damage_record(folder: &dyn Folder, name: &ObjectName) {
 impl ArchiveStore {
     /// Compares the files of a copy with its inventory, and returns all known damage. It reads the contents of no object.
     pub async fn damage(&self, copy: CopyId) -> Result<Option<Damage>, ArchiveRefusal> {
-        or_missing(self.audit_damage(copy).await)
+        or_missing(self.look_for_damage(copy).await)
     }
 
-    pub(crate) async fn audit_damage(&self, copy: CopyId) -> Result<Option<Damage>, ArchiveRefusal> {
+    pub(crate) async fn look_for_damage(&self, copy: CopyId) -> Result<Option<Damage>, ArchiveRefusal> {
         self.compare_files(copy).await?;
         Ok(self.damage_of(copy))
     }
@@ -75,7 +75,7 @@ impl ArchiveStore {
     pub(crate) async fn read_back(&self, copy: CopyId, names: Vec<ObjectName>) -> Result<(), ArchiveRefusal> {
         let names = self.in_copy(copy, |copy| Ok(Vec::from_iter(names.into_iter().map(|name| copy.current_name(name))))).await?;
         if self.damage_of(copy).is_none() && (names.is_empty() || !self.verify_all(copy, names).await?) {
-            self.audit_damage(copy).await?;
+            self.look_for_damage(copy).await?;
         }
         if let Some(Damage::Objects { count, first }) = self.damage_of(copy) {
             return Err(

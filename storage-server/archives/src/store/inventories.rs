@@ -14,7 +14,7 @@ use super::{Account, ArchiveStore, CopyLock, LockedCopy};
 use crate::{
     layout::{incoming_name, sync_copy},
     object::is_damage,
-    record_file::{Contents, RecordFile, Tail, compaction_threshold, text_of_changes},
+    record_file::{Contents, RecordCheck, RecordFile, Tail, compaction_threshold, text_of_changes},
     state::{Change, Fact, Position, State},
 };
 
@@ -273,6 +273,18 @@ impl LockedCopy<'_> {
         let inventories = Inventories::of(self.store, self.id, Some(&*self.folder));
         let mut files = inventories.files(self.state.has_journal()).into_iter().zip(self.writer.tails);
         files.any(|(file, tail)| file.zip(tail).is_some_and(|(file, tail)| !file.ends_at(tail)))
+    }
+
+    /// One for each file. `None` if a file is behind, or was replaced.
+    pub(super) fn begin_record_checks(&self) -> Option<Vec<RecordCheck>> {
+        let inventories = Inventories::of(self.store, self.id, Some(&*self.folder));
+        let mut checks = Vec::new();
+        for (file, tail) in inventories.files(self.state.has_journal()).into_iter().zip(self.writer.tails) {
+            if let Some(file) = file {
+                checks.push(file.begin_check(tail?)?);
+            }
+        }
+        Some(checks)
     }
 
     /// Whether a file has fallen behind, or is mostly outdated.

@@ -6,9 +6,11 @@ use bursar_domain::archive::{CopyId, Damage};
 use bursar_macros::boxed;
 use bursar_protocol::{ArchiveRefusal, ObjectName};
 use tokio::time::Instant;
+use tracing::warn;
 
-use super::{ArchiveStore, integrity::or_missing, inventories::Inventories};
+use super::{ArchiveStore, integrity::or_missing};
 use crate::{
+    layout::DELETED,
     pacer::{BLOCK_BYTES, Pacer},
     state::Entry,
 };
@@ -35,6 +37,11 @@ impl Scrubber {
     /// The complete copies with the sum of their [weights](weight_of). One that cannot be read has none.
     pub(crate) async fn copies(store: &ArchiveStore) -> Result<BTreeMap<CopyId, u64>, ArchiveRefusal> {
         let names = store.run(|store| Ok(store.root()?.names("")?)).await?;
+        for copy in names.iter().filter_map(|name| CopyId::parse(name.strip_suffix(DELETED)?)) {
+            if let Err(error) = store.finish_deletion(copy).await {
+                warn!(%copy, %error, "cannot remove the files of a deleted copy");
+            }
+        }
         let mut copies: BTreeMap<_, _> = names.iter().filter_map(|name| Some((CopyId::parse(name)?, 0))).collect();
         for (copy, size) in store.inventory().await? {
             copies.insert(copy, size.bytes.saturating_add(size.objects * BLOCK_BYTES as u64));
@@ -45,14 +52,24 @@ impl Scrubber {
     /// Reads the records of a copy, and compares its files with them.
     pub(crate) async fn check_records(&self, copy: CopyId) -> Result<(), ArchiveRefusal> {
         self.store.sweep().await;
-        let check = self.store.in_copy(copy, |copy| {
-            if !Inventories::of(copy.store, copy.id, Some(&*copy.folder)).are_intact(&copy.state, copy.writer.tails) {
-                copy.audit()?;
+        if self.are_records_intact(copy).await? {
+            self.store.compare_files(copy).await
+        } else {
+            self.store.in_copy(copy, |copy| Ok(copy.audit()?)).await
+        }
+    }
+
+    /// It reads them without the lock of the copy.
+    async fn are_records_intact(&self, copy: CopyId) -> Result<bool, ArchiveRefusal> {
+        let Some(mut checks) = self.store.in_copy(copy, |copy| Ok(copy.begin_record_checks())).await? else { return Ok(false) };
+        while let Some(mut check) = checks.pop() {
+            match self.store.run(move |_| Ok((check.step(), check))).await? {
+                (None, check) => checks.push(check),
+                (Some(true), _) => {}
+                (Some(false), _) => return Ok(false),
             }
-            Ok(())
-        });
-        check.await?;
-        self.store.compare_files(copy).await
+        }
+        Ok(true)
     }
 
     /// The next page of a copy's objects. It is empty at the end.
@@ -112,7 +129,7 @@ impl ArchiveStore {
             loop {
                 let page = scrubber.objects_after(copy, last.take()).await?;
                 if page.is_empty() {
-                    return self.audit_damage(copy).await;
+                    return self.look_for_damage(copy).await;
                 }
                 for (name, _) in page {
                     scrubber.verify(copy, &name).await?;

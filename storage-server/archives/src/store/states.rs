@@ -6,8 +6,12 @@ use bursar_domain::archive::CopyId;
 
 use crate::state::State;
 
-/// For all copies of a store point. Several full repositories fit, because it takes many seconds to read one again.
-const OBJECTS_MAX: usize = 20_000_000;
+/// A state of this weight is read again within a second.
+const SMALL_WEIGHT_MAX: usize = 500_000;
+/// For all small states of a store point together.
+const SMALL_STATES_WEIGHT_MAX: usize = 2_000_000;
+/// The others have their own room, so that small ones do not displace them. Three full repositories fit.
+const LARGE_STATES_WEIGHT_MAX: usize = 16_000_000;
 /// An empty state takes about as much memory as this many objects.
 const EMPTY_WEIGHT: usize = 10;
 
@@ -17,6 +21,11 @@ struct Unused {
 }
 
 pub(super) struct States {
+    small: Cache,
+    large: Cache,
+}
+
+struct Cache {
     by_copy: BTreeMap<CopyId, Unused>,
     by_age: BTreeMap<u64, CopyId>,
     weight: usize,
@@ -25,7 +34,7 @@ pub(super) struct States {
 
 impl Default for States {
     fn default() -> Self {
-        Self { by_copy: BTreeMap::new(), by_age: BTreeMap::new(), weight: 0, weight_max: OBJECTS_MAX }
+        Self { small: Cache::of(SMALL_STATES_WEIGHT_MAX), large: Cache::of(LARGE_STATES_WEIGHT_MAX) }
     }
 }
 
@@ -35,15 +44,31 @@ fn weight_of(state: &State) -> usize {
 
 impl States {
     pub(super) fn take(&mut self, copy: CopyId) -> Option<State> {
+        self.small.take(copy).or_else(|| self.large.take(copy))
+    }
+
+    /// Returns the states that it displaces.
+    pub(super) fn put(&mut self, copy: CopyId, state: State) -> Vec<State> {
+        let former = self.take(copy);
+        let cache = if weight_of(&state) <= SMALL_WEIGHT_MAX { &mut self.small } else { &mut self.large };
+        cache.put(copy, state).into_iter().chain(former).collect()
+    }
+}
+
+impl Cache {
+    const fn of(weight_max: usize) -> Self {
+        Self { by_copy: BTreeMap::new(), by_age: BTreeMap::new(), weight: 0, weight_max }
+    }
+
+    fn take(&mut self, copy: CopyId) -> Option<State> {
         let Unused { since, state } = self.by_copy.remove(&copy)?;
         self.by_age.remove(&since);
         self.weight -= weight_of(&state);
         Some(state)
     }
 
-    /// Returns the states that it displaces.
-    pub(super) fn put(&mut self, copy: CopyId, state: State) -> Vec<State> {
-        let mut evicted = Vec::from_iter(self.take(copy));
+    fn put(&mut self, copy: CopyId, state: State) -> Vec<State> {
+        let mut evicted = Vec::new();
         self.weight += weight_of(&state);
         while self.weight > self.weight_max
             && let Some((_, &oldest)) = self.by_age.first_key_value()
@@ -77,7 +102,7 @@ mod tests {
 
     #[test]
     fn least_recently_used_state_is_evicted() {
-        let mut states = States { weight_max: 1_000, ..States::default() };
+        let mut states = Cache::of(1_000);
         states.put(copy(1), large_state());
         states.put(copy(2), large_state());
         let used = states.take(copy(1)).expect("it fits");

@@ -85,9 +85,11 @@ impl Replica<'_> {
     }
 
     async fn damaged_entries(&self) -> Result<Vec<(ObjectName, Entry)>, SyncError> {
-        self.store.compare_files(self.copy).await?;
-        let entries = self.store.in_copy(self.copy, |copy| Ok(copy.damaged_entries())).await?;
-        Ok(entries.into_iter().collect())
+        let entries = self.store.in_copy(self.copy, |copy| {
+            copy.notice_vanished();
+            Ok(copy.damaged_entries())
+        });
+        Ok(entries.await?.into_iter().collect())
     }
 
     async fn find(&self, peer: &mut Peer, damaged: &[(ObjectName, Entry)]) -> Result<Offer, SyncError> {

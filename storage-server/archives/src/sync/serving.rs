@@ -42,7 +42,7 @@ impl Served {
             LeftoverKind::Incoming { has_journal: false } if matches!(operation, Operation::Compare { .. }) => {
                 return Ok(encode(&None::<Summary>));
             }
-            LeftoverKind::Incoming { .. } => self.store.incoming(),
+            LeftoverKind::Incoming { .. } => self.store.incoming(self.copy),
             LeftoverKind::Vanished(state) => {
                 let damaged = state.objects().map(|(name, _)| name).collect();
                 return describe(&OfferingCopy { state: &state, damaged }, &operation);
@@ -65,7 +65,7 @@ impl Served {
 
     pub(crate) async fn outgoing(&self, wanted: Vec<(ObjectInfo, u64)>, pacer: Pacer) -> Result<Outgoing, ArchiveRefusal> {
         let store = if matches!(self.leftover_kind().await?, LeftoverKind::Incoming { .. }) {
-            self.store.incoming()
+            self.store.incoming(self.copy)
         } else {
             self.store.clone()
         };

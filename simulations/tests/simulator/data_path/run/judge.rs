@@ -11,8 +11,11 @@ use crate::data_path::{
 impl Run {
     pub(super) async fn judge(&mut self, entry: &Entry) -> Verdict {
         let open = std::mem::take(&mut self.left_open);
-        self.compare_present(open).await?;
-        self.compare_past(open).await?;
+        let alternative = self.alternative.take();
+        if let Err(finding) = self.compare_home(open).await {
+            self.model = alternative.ok_or(finding)?;
+            self.compare_home(open).await?;
+        }
         if self.model.past.values().next_back() != Some(&self.model.visible) {
             self.model.past.insert(entry.moment, self.model.visible);
         }
@@ -28,6 +31,11 @@ impl Run {
 
     async fn list(&self, side: Side, client: Client) -> Verdict<Objects> {
         self.fleet.device(side, client).list().await.map_err(|refusal| format!("the {side:?} refuses {client:?}: {refusal}"))
+    }
+
+    async fn compare_home(&mut self, open: Objects) -> Verdict {
+        self.compare_present(open).await?;
+        self.compare_past(open).await
     }
 
     async fn compare_present(&mut self, open: Objects) -> Verdict {

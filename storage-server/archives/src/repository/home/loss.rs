@@ -28,7 +28,7 @@ impl ArchiveStore {
         beyond_repair: &BTreeSet<ObjectName>,
     ) -> Result<Option<LostObjects>, ArchiveRefusal> {
         let copy = terms.home.copy;
-        match self.audit_damage(copy).await {
+        match self.look_for_damage(copy).await {
             Err(refusal) if refusal.code == Code::ArchiveNotHere => return Ok(None),
             audited => drop(audited?),
         }

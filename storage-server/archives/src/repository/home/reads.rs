@@ -48,7 +48,8 @@ impl Gate {
             match timeout(CHECK_TIMEOUT, self.notice_short_packs()).await {
                 Ok(checked) => checked?,
                 Err(_) => {
-                    warn!(copy = %self.copy, "cannot measure all packs in time for a listing, leaving the rest to the scrub")
+                    warn!(copy = %self.copy, "cannot measure all packs in time for a listing, comparing only their names");
+                    self.store().compare_files(self.copy).await?;
                 }
             }
         }

@@ -95,7 +95,9 @@ async fn repository_without_a_journal_stays_readable_for_releases() {
     for number in 0..2 * LISTED_OBJECTS {
         put(&source, Data, &number.to_string(), 10).await;
     }
-    assert_eq!(objects(&source).len(), 2 * LISTED_OBJECTS);
+    let mut names = source.disk.names(&HOME.copy.to_string());
+    names.retain(|name| !name.starts_with("object.data."));
+    assert_eq!(names, ["inventory"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -111,6 +113,25 @@ async fn lost_shard_is_repaired_from_the_mirror() {
 
     assert_eq!(sites.source.disk.store.scrub(HOME.copy, None).await.unwrap(), None);
     assert!(file_in_shard(&sites.source, pack).is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn unreadable_shard_stops_neither_repairs_nor_backups() {
+    let mut sites = with_packs(100).await;
+    let pack = put(&sites.source, Data, "pack", 10).await;
+    mirror(&sites).await;
+    let shard = sites.source.disk.path(&shard_of(&sites.source, pack));
+    fs::remove_dir_all(&shard).unwrap();
+    fs::write(&shard, "no directory").unwrap();
+    sites.source.restart();
+    assert!(sites.source.damage().await.is_some());
+
+    sites.source.mirrors.repair(HOME.copy).await.unwrap();
+    put(&sites.source, Index, "pack", 10).await;
+
+    assert_eq!(sites.source.disk.store.scrub(HOME.copy, None).await.unwrap(), None);
+    mirror(&sites).await;
+    sites.source.disk.store.delete(HOME.copy).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -135,7 +156,8 @@ async fn file_that_is_brought_back_beside_its_shard_ends_the_damage() {
 
 #[tokio::test(start_paused = true)]
 async fn leftover_with_shards_is_read_back_and_deleted() {
-    let source = with_packs(100).await.source;
+    // More than one step of a deletion removes.
+    let source = with_packs(1_100).await.source;
     let pack = put(&source, Data, "pack", 10).await;
     source.copy().await.unwrap();
     let name = source.target.names(&ROUTE.to.copy.to_string()).into_iter().find(|name| name.contains(&pack.id.to_string()));
@@ -206,6 +228,8 @@ async fn small_changes_cost_no_more_among_ten_times_the_objects() {
     for ((change, few), (_, many)) in few.into_iter().zip(many) {
         println!("{change}: {few:?} among {count} objects, {many:?} among {}", 10 * count);
         assert!(many.operations * 10 <= few.operations * 12 && many.bytes * 10 <= few.bytes * 12, "{change}");
+        // Times vary too much for the same bound. At full size, a single visit of all objects exceeds this one.
+        assert!(many.cpu <= 3 * few.cpu + Duration::from_millis(20), "{change}");
     }
 }
 
