@@ -437,7 +437,13 @@ fn apply(repository: &mut Repository, event: &Event, now: Timestamp) {
         Event::LossAccepted { acceptance } => repository.acceptance = Some(*acceptance),
         Event::LossRecorded { loss } => repository.loss = Some(*loss),
         Event::QuotaSet { quota } => repository.quota = *quota,
-        Event::TermsIssued { terms } => (repository.terms, repository.awaits_receipt) = (Some(Terms::clone(terms)), true),
+        Event::TermsIssued { terms } => {
+            if let Some(correction) = terms.new_correction() {
+                trash.correct(correction.at);
+            }
+            repository.terms = Some(Terms::clone(terms));
+            repository.awaits_receipt = true;
+        }
         Event::TermsStored { trash_horizon, .. } => {
             repository.awaits_receipt = false;
             let carried_out = repository.terms.as_ref().and_then(|terms| terms.acceptance);

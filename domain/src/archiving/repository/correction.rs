@@ -3,12 +3,14 @@
 //! The times of a repository's changes never fall. After one change under a clock that is ahead, all later ones would therefore lie
 //! in the future, and a rollback would take them for changes after its target. So the ledger takes no report with such a time, and
 //! has the home correct its journal. The report follows the change within a minute, which tells when it really was.
+//!
+//! The trash in the ledger can still have such times from before feature level 7. The same order corrects them.
 
 use serde::{Deserialize, Serialize};
 
-use crate::{cursor::Cursor, draft::Draft, level::Level, nouns::ArchiveId, time::Timestamp};
+use crate::{archive::Archive, cursor::Cursor, draft::Draft, level::Level, nouns::ArchiveId, state::State, time::Timestamp};
 
-use super::{Repository, Usage, find, next_cursor, terms};
+use super::{Batch, Repository, Trash, Usage, find, next_cursor, terms};
 
 /// A smaller error does not justify a rewrite of the times.
 const TOLERANCE_MS: u64 = 60_000;
@@ -35,17 +37,69 @@ pub(super) fn check(draft: &mut Draft<'_>, id: ArchiveId, usage: Usage) -> bool 
     let now = draft.now();
     let state = draft.state();
     let Some((archive, repository)) = find(state, id).filter(|_| state.level() >= Level::SEVENTH) else { return true };
-    let Some(reported) = latest_time(repository, usage, now).filter(|time| is_ahead(*time, now)) else { return true };
+    // A mirror takes no correction. If its trash has a time in the future, later deletions must get a still later one.
+    let needs_later_deletions = archive.is_mirror() && is_ahead(repository.trash.last_deletion(), now);
+    let latest = if needs_later_deletions { usage.last_snapshot } else { usage.last_snapshot.max(usage.last_deletion) };
+    let Some(reported) = latest.filter(|time| is_ahead(*time, now)) else { return true };
     // The home reports its usage after each receipt, so nothing is lost if these terms are not issued.
-    if !archive.is_mirror() && !repository.awaits_receipt && terms::has_room(state, archive.home.server) {
-        let correction = Correction { reported, at: now, requested: next_cursor(state) };
-        terms::issue(draft, id, Some(correction));
+    if can_request(state, archive, repository) {
+        request(draft, id, reported);
     }
     false
 }
 
-/// If the ledger has taken a deletion in the future before level 7, later ones must get a still later time.
-fn latest_time(repository: &Repository, usage: Usage, now: Timestamp) -> Option<Timestamp> {
-    let deletion = usage.last_deletion.filter(|_| !is_ahead(repository.trash.last_deletion(), now));
-    usage.last_snapshot.max(deletion)
+fn can_request(state: &State, archive: &Archive, repository: &Repository) -> bool {
+    terms::can_have_terms(archive)
+        && !archive.is_mirror()
+        && !repository.awaits_receipt
+        && terms::has_room(state, archive.home.server)
+}
+
+fn request(draft: &mut Draft<'_>, id: ArchiveId, reported: Timestamp) {
+    let correction = Correction { reported, at: draft.now(), requested: next_cursor(draft.state()) };
+    terms::issue(draft, id, Some(correction));
+}
+
+/// Whether the leader must correct the trash. An idle home reports nothing, and a late correction limits rollbacks to its own time.
+pub(super) fn is_due(state: &State, archive: &Archive, repository: &Repository, now: Timestamp) -> bool {
+    state.level() >= Level::SEVENTH
+        && is_ahead(repository.trash.latest_time(), now.max(state.time()))
+        && can_request(state, archive, repository)
+}
+
+pub(super) fn review(draft: &mut Draft<'_>, id: ArchiveId) {
+    let now = draft.now();
+    let state = draft.state();
+    let Some((archive, repository)) = find(state, id) else { return };
+    if is_due(state, archive, repository, now) {
+        let reported = repository.trash.latest_time().max(repository.usage.last_snapshot.unwrap_or_default());
+        request(draft, id, reported);
+    }
+}
+
+/// The time that the ledger takes for the latest deletion in a receipt. The report after the correction has the right one.
+pub(super) fn checked_deletion(state: &State, repository: &Repository, reported: Timestamp, now: Timestamp) -> Timestamp {
+    if state.level() >= Level::SEVENTH && is_ahead(reported, now) { repository.trash.last_deletion() } else { reported }
+}
+
+impl Trash {
+    fn latest_time(&self) -> Timestamp {
+        self.last_deletion().max(self.accepted_until).max(self.earliest_time())
+    }
+
+    /// Moves its times in the future back to `at`. No deletion expires earlier: the batches keep their expiry, and the home keeps
+    /// the objects that it corrects beyond the last batch.
+    pub(super) fn correct(&mut self, at: Timestamp) {
+        if !is_ahead(self.latest_time(), at) {
+            return;
+        }
+        self.horizon = self.horizon.min(at);
+        self.accepted_until = self.accepted_until.min(at);
+        self.complete_from = self.complete_from.min(Some(at));
+        if let Some(&last) = self.batches.last().filter(|batch| batch.last_deletion > at) {
+            self.batches.retain(|batch| batch.last_deletion <= at);
+            // A batch lies after the horizon.
+            self.batches.push(Batch { last_deletion: at.plus_ms(1), ..last });
+        }
+    }
 }

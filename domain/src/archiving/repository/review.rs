@@ -15,7 +15,7 @@ use crate::{
     time::Timestamp,
 };
 
-use super::{BackupPolicy, Event, Repository, emit, find, refresh_terms, terms};
+use super::{BackupPolicy, Event, Repository, correction, emit, find, refresh_terms, terms};
 
 /// The repositories that [`archive::Command::Review`] would change at `now`.
 pub fn due_for_review(state: &State, now: Timestamp) -> impl Iterator<Item = ArchiveId> {
@@ -26,6 +26,7 @@ pub fn due_for_review(state: &State, now: Timestamp) -> impl Iterator<Item = Arc
             || repository.awaits_receipt || *has_room.entry(server).or_insert_with(|| terms::has_room(state, server));
         overdue(state, archive, repository, now) != repository.overdue
             || due_horizon(state, archive, repository, now).is_some()
+            || correction::is_due(state, archive, repository, now)
             || (terms::are_outdated(state, archive, repository) && can_issue())
     };
     archive::repositories(state).filter(is_due).map(|archive| archive.id)
@@ -36,6 +37,7 @@ pub(crate) fn review(draft: &mut Draft<'_>, archives: &[ArchiveId], at: Timestam
     check_count("archives", archives.len(), ADVANCED_MAX)?;
     let now = draft.now().min(at);
     for &id in archives {
+        correction::review(draft, id);
         let state = draft.state();
         if let Some(horizon) = find(state, id).and_then(|(archive, repository)| due_horizon(state, archive, repository, now)) {
             emit(draft, id, Event::TrashExpired { horizon });

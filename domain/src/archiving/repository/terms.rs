@@ -20,8 +20,8 @@ use crate::{
 };
 
 use super::{
-    Acceptance, Batch, Correction, Credential, Event, Loss, Repository, Restriction, Rollback, credentials, emit, find, loss,
-    next_cursor, restriction,
+    Acceptance, Batch, Correction, Credential, Event, Loss, Repository, Restriction, Rollback, correction, credentials, emit,
+    find, loss, next_cursor, restriction,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -106,9 +106,17 @@ impl Terms {
         self.correction = self.correction.filter(|it| it.requested > former.issued || former.correction == Some(*it));
         if self.home.copy.guid == former.home.copy.guid {
             self.loss = self.loss.max(former.loss);
-            self.trash_horizon = self.trash_horizon.max(former.trash_horizon);
+            let former_horizon = self.correction.map_or(former.trash_horizon, |it| former.trash_horizon.min(it.at));
+            self.trash_horizon = self.trash_horizon.max(former_horizon);
+            // The home can have missed a correction. Its new deletions must still lie after its horizon.
+            self.last_deletion = self.last_deletion.max(former_horizon);
         }
         self
+    }
+
+    /// The correction that these terms are the first to order.
+    pub(super) fn new_correction(&self) -> Option<Correction> {
+        self.correction.filter(|correction| correction.requested == self.issued)
     }
 
     fn of(state: &State, archive: &Archive, repository: &Repository) -> Self {
@@ -136,7 +144,7 @@ impl Terms {
 }
 
 /// A home that is being rebuilt gets no terms, so it serves no client.
-fn can_have_terms(archive: &Archive) -> bool {
+pub(super) fn can_have_terms(archive: &Archive) -> bool {
     archive.status.is_stored() && archive.rebuilds_from().is_none()
 }
 
@@ -184,7 +192,14 @@ pub(crate) fn reissue_terms(draft: &mut Draft<'_>, id: ArchiveId) {
 pub(super) fn issue(draft: &mut Draft<'_>, id: ArchiveId, correction: Option<Correction>) {
     let state = draft.state();
     if let Some((archive, repository)) = find(state, id).filter(|(archive, _)| can_have_terms(archive)) {
-        let terms = Box::new(Terms { correction, ..Terms::of(state, archive, repository) });
+        let mut terms = Box::new(Terms { correction, ..Terms::of(state, archive, repository) });
+        if let Some(correction) = terms.new_correction() {
+            let mut trash = repository.trash.clone();
+            trash.correct(correction.at);
+            terms.trash_horizon = trash.horizon;
+            terms.last_deletion = trash.last_deletion();
+            terms.accepted_until = trash.accepted_until;
+        }
         let changes_quota = repository.terms.as_ref().is_none_or(|former| former.quota != terms.quota);
         emit(draft, id, Event::TermsIssued { terms });
         if changes_quota {
@@ -208,7 +223,7 @@ pub(crate) fn record_receipt(draft: &mut Draft<'_>, id: ArchiveId, receipt: &Rec
     let Some((archive, repository)) = find(state, id).filter(|(_, repository)| repository.awaits_receipt) else { return };
     let Some(terms) = repository.terms.as_ref().filter(|terms| terms.issued == receipt.issued) else { return };
     let (server, rollback) = (archive.home.server, terms.rollback.filter(|done| repository.rollback == Some(*done)));
-    let batch = Batch::new(state, archive, receipt.last_deletion, now);
+    let batch = Batch::new(state, archive, correction::checked_deletion(state, repository, receipt.last_deletion, now), now);
     // Before the acceptance ends, so that the alert does not end in between.
     if let Some(loss) = receipt.loss {
         loss::record(draft, id, loss);

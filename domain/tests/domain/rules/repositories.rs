@@ -7,7 +7,7 @@ use bursar_domain::{
     archive::{self, CopyId, DAY_MS, Damage, Policy, Report, Status},
     archive_move::{self, Progress, Stage},
     cluster, destination, device, device_group, invariants,
-    repository::{self, Access, BackupPolicy, Command, DestinationSettings, Holder, Receipt, Usage},
+    repository::{self, Access, BackupPolicy, Command, DestinationSettings, Holder, Receipt, Terms, Usage},
     store_point::{self, Quota},
 };
 use bursar_testing::{ADMINISTRATOR, Fleet};
@@ -82,6 +82,76 @@ fn home_must_correct_a_time_in_the_future() {
     let correction = repository.terms.as_ref().and_then(|terms| terms.correction).expect("a correction");
     assert_eq!(correction.reported, ahead);
     assert!(correction.at <= fleet.now);
+}
+
+/// At level 6, the ledger has taken a mass deletion a year ahead, and an operator has accepted it.
+fn a_deletion_in_the_future() -> Fleet {
+    let mut fleet = Fleet::at_level(Level::SIXTH, 2, 1);
+    fleet.add_repository(HOME);
+    let ahead = fleet.now.plus_ms(365 * DAY_MS);
+    delete(&mut fleet, ahead, true);
+    fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, Command::AcceptDeletions));
+    fleet.settle();
+    assert_eq!(fleet.repository(ARCHIVE).trash.last_deletion(), ahead);
+    fleet
+}
+
+fn issued_terms(fleet: &Fleet) -> Terms {
+    fleet.repository(ARCHIVE).terms.clone().expect("terms")
+}
+
+#[test]
+fn horizon_in_the_future_is_corrected_after_the_upgrade() {
+    let mut fleet = a_deletion_in_the_future();
+    after_days(&mut fleet, 32);
+    fleet.settle();
+    let former = issued_terms(&fleet);
+    assert!(former.trash_horizon > fleet.now);
+
+    fleet.run(ADMINISTRATOR, cluster::Command::RaiseLevel { level: Level::SEVENTH });
+    fleet.settle();
+
+    let stored = issued_terms(&fleet).after(&former);
+    assert_eq!([stored.trash_horizon, stored.last_deletion, stored.accepted_until], [fleet.now; 3]);
+    let uncorrected = Terms { correction: None, ..issued_terms(&fleet) }.after(&former);
+    assert_eq!([uncorrected.trash_horizon, uncorrected.last_deletion], [former.trash_horizon; 2]);
+    fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, Command::RollBack { to: fleet.now }));
+}
+
+#[test]
+fn corrected_deletions_expire_no_earlier() {
+    let mut fleet = a_deletion_in_the_future();
+    let settings = DestinationSettings { trash_seconds: 0, ..DestinationSettings::default() };
+    fleet.run(ADMINISTRATOR, destination::Command::SetResticSettings { destination: Fleet::DESTINATION, settings });
+    fleet.run(ADMINISTRATOR, cluster::Command::RaiseLevel { level: Level::SEVENTH });
+    fleet.settle();
+    let corrected = issued_terms(&fleet).last_deletion.plus_ms(1);
+    delete(&mut fleet, corrected, false);
+    after_days(&mut fleet, 29);
+    assert_eq!(horizon(&fleet), Timestamp(0));
+    after_days(&mut fleet, 3);
+    assert_eq!(horizon(&fleet), corrected);
+    assert!(corrected < fleet.now);
+}
+
+#[test]
+fn receipt_brings_no_deletion_in_the_future() {
+    let mut fleet = a_repository();
+    fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, Command::RollBack { to: fleet.now }));
+    let terms = issued_terms(&fleet);
+    let receipt = Receipt {
+        copy: terms.home.copy,
+        issued: terms.issued,
+        credentials: Vec::new(),
+        trash_horizon: terms.trash_horizon,
+        last_deletion: fleet.now.plus_ms(365 * DAY_MS),
+        restrictions: Vec::new(),
+        lost: Vec::new(),
+        loss: None,
+    };
+    fleet.report(terms.home.server, Report::TermsStored(receipt));
+    assert_eq!(fleet.repository(ARCHIVE).rollback, None);
+    assert!(fleet.repository(ARCHIVE).trash.last_deletion() <= fleet.now);
 }
 
 #[test]
