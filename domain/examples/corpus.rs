@@ -19,6 +19,8 @@ mod corpus;
 mod device_files_history;
 #[path = "../tests/common/device_history.rs"]
 mod device_history;
+#[path = "../tests/common/failback_history.rs"]
+mod failback_history;
 #[path = "../tests/common/finalization_history.rs"]
 mod finalization_history;
 #[path = "../tests/common/free_space.rs"]
@@ -54,8 +56,8 @@ use std::{fs, io, path::Path};
 use bursar_domain::{Actor, Command, Hash, Proposal, RequestId, Submission, Timestamp};
 use bursar_testing::Ledger;
 use corpus::{
-    ADOPTION, ARCHIVES, BACKUPS, DEVICE_FILES, DEVICES, FINALIZATION, FREE_SPACE, INTEGRATIONS, LOSSES, MIRRORS, NOTIFICATIONS,
-    RELEASES, REPOSITORIES, RETENTION, SIGN_IN, SITES, UPGRADES, USERS, folder, joined, summary,
+    ADOPTION, ARCHIVES, BACKUPS, DEVICE_FILES, DEVICES, FAILBACK, FINALIZATION, FREE_SPACE, INTEGRATIONS, LOSSES, MIRRORS,
+    NOTIFICATIONS, RELEASES, REPOSITORIES, RETENTION, SIGN_IN, SITES, UPGRADES, USERS, folder, joined, summary,
 };
 
 /// The time before the first command of a history.
@@ -88,6 +90,7 @@ fn main() -> io::Result<()> {
         (SIGN_IN, SECOND_MS, sign_in_history::commands()),
         (DEVICE_FILES, SECOND_MS, device_files_history::commands()),
         (LOSSES, SECOND_MS, loss_history::commands()),
+        (FAILBACK, SECOND_MS, failback_history::commands()),
     ];
     for ([proposed, journal, led_to], step_ms, commands) in histories {
         if [proposed, journal, led_to].iter().all(|file| !folder.join(file).exists()) {

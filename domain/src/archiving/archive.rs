@@ -30,7 +30,7 @@ use crate::{
     encoding::{Encoded, Kind},
     ids::ArchiveGuid,
     level::Level,
-    mirror::{self, IssuedLink, Mirror, Promotion},
+    mirror::{self, IssuedLink, Mirror, Promotion, failback::Takeover},
     nouns::{ArchiveId, DestinationId, DeviceId, MoveId, ServerId, StorePointId},
     rejection::{Blocker, Rejection},
     repository::{self, ClientReport, Issuance, Receipt, Repository, Usage},
@@ -46,7 +46,7 @@ pub use index::{
     Amount, Holdings, awaiting_link, awaiting_receipt, by_size, holdings, mirrors_of_device, of_device, on_store_point,
     past_deadline, pending_tasks, repositories, with_guid, with_mirroring, with_repository_name, with_task,
 };
-pub(crate) use index::{ArchiveIndex, of_key};
+pub(crate) use index::{ArchiveIndex, of_key, possible_successors};
 pub use lifecycle::{ADVANCED_MAX, TASKS_MAX, can_advance};
 pub(crate) use lifecycle::{device_changed, epoch_started, forget, give_up, purge_now, store_point_abandoned};
 pub(crate) use placing::place;
@@ -102,6 +102,9 @@ pub struct Archive {
     /// When the scrub last finished reading it, to within an hour. From feature level 7 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verified_at: Option<Timestamp>,
+    /// Set if it was a mirror, and has taken over in place. From feature level 7 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub takeover: Option<Box<Takeover>>,
     /// The time and actor of the creation.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -228,6 +231,7 @@ impl Archive {
             repair_until: None,
             promotion: None,
             verified_at: None,
+            takeover: None,
             created: stamp,
             changed: stamp,
         }
@@ -490,6 +494,7 @@ impl Report {
             Self::Space { .. } | Self::DeviceAddress(_) | Self::Move { .. } => Level::FIFTH,
             Self::Audited { .. } | Self::JobFailed { .. } | Self::Accessed { .. } => Level::SIXTH,
             Self::WriteObstacle { .. } | Self::DroppedStorePoints(_) => Level::SIXTH,
+            Self::Mirror { report: mirror::Report::Progress(mirror::Progress { taken_back: Some(_), .. }), .. } => Level::SEVENTH,
             Self::TermsStored(_) | Self::TermsLost { .. } | Self::Usage { .. } | Self::Mirror { .. } => Level::SIXTH,
             Self::Client(_) | Self::OwnCertificate(_) | Self::Verified { .. } | Self::ScrubOverdue { .. } => Level::SEVENTH,
         }

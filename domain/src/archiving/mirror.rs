@@ -12,6 +12,8 @@
 
 mod display;
 mod exposure;
+#[doc(hidden)]
+pub mod failback;
 mod health;
 mod link;
 mod promotion;
@@ -22,7 +24,7 @@ mod settings;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    archive::{self, Archive, CopyId, Location, ObjectSummary, Status},
+    archive::{self, Archive, CopyId, Generation, Location, ObjectSummary, Status},
     decision::Outcome,
     draft::Draft,
     ids::{ArchiveGuid, RepositoryName},
@@ -56,6 +58,10 @@ pub struct Mirror {
     pub behind_since: Option<Timestamp>,
     /// Why the copying keeps failing.
     pub error: Option<Text>,
+    /// Set during a [failback], until the source has all its objects: the generation with which its server seals it. From feature
+    /// level 7 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hands_back: Option<Generation>,
 }
 
 /// The lists of the leader's commands have at most [`archive::ADVANCED_MAX`] entries. Entries that no longer fit the state are
@@ -72,6 +78,8 @@ pub enum Command {
     /// An operator replaces the home of an archive with the contents of its mirror. `archive` can also be a mirror, which then
     /// takes over in place.
     Promote { archive: ArchiveId, target: Target },
+    /// An operator undoes the promotion in place of an archive whose home has returned. From feature level 7 on.
+    FailBack { archive: ArchiveId },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -124,6 +132,16 @@ pub enum Event {
     Superseded,
     /// The home of a superseded archive is readable again.
     Returned,
+    /// The archive that took over is its mirror again. From feature level 7 on, like the event below.
+    FailbackStarted {
+        mirror: ArchiveId,
+        /// The position of this decision. See [`Mirror::hands_back`].
+        seal: Generation,
+    },
+    /// The archive has all objects of that mirror.
+    FailedBack {
+        mirror: ArchiveId,
+    },
 }
 
 impl Archive {
@@ -147,9 +165,9 @@ impl Archive {
     }
 }
 
-/// `None` if the archive is no mirror, or if the record of its source is gone.
+/// `None` if the archive is no mirror, if the record of its source is gone, or if a failback has made that a mirror.
 pub fn source_of<'s>(state: &'s State, mirror: &Archive) -> Option<&'s Archive> {
-    archive::with_guid(state, mirror.as_mirror.as_ref()?.source)
+    archive::with_guid(state, mirror.as_mirror.as_ref()?.source).filter(|source| !source.is_mirror())
 }
 
 /// All mirrors of an archive, including those in a former target.
@@ -161,7 +179,8 @@ pub fn all_of<'s>(state: &'s State, source: &Archive) -> impl Iterator<Item = &'
 /// The mirror that follows an archive.
 pub fn current<'s>(state: &'s State, source: &Archive) -> Option<&'s Archive> {
     let target = Settings::of(state, source.destination).map(|settings| settings.target);
-    all_of(state, source).find(|row| source.rebuilds_from().map_or(Some(row.destination) == target, |id| id == row.id))
+    let needed = source.rebuilds_from().or_else(|| Some(failback::running_from(state, source)?.id));
+    all_of(state, source).find(|row| needed.map_or(Some(row.destination) == target, |id| id == row.id))
 }
 
 /// The other copy of a source or a mirror, while the two follow each other.
@@ -178,7 +197,12 @@ pub(crate) fn unreadable_partner<'s>(state: &'s State, archive: &Archive) -> Opt
 
 /// Whether an archive can be restored, with all its objects.
 fn is_intact(state: &State, archive: &Archive) -> bool {
-    archive.is_available(state) && archive.damage.is_none() && !archive.awaits_audit && archive.rebuilds_from().is_none()
+    archive.is_available(state) && archive.damage.is_none() && !archive.awaits_audit && !is_being_filled(state, archive)
+}
+
+/// Whether a rebuild or a failback has yet to bring objects from the mirror.
+fn is_being_filled(state: &State, archive: &Archive) -> bool {
+    archive.rebuilds_from().is_some() || failback::running_from(state, archive).is_some()
 }
 
 /// Whether the archive is a mirror that may have objects which its source cannot deliver.
@@ -204,6 +228,7 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
         Command::Review { archives, at } => review::review(draft, archives, *at),
         Command::Record { destination, findings } => settings::record_findings(draft, *destination, *findings),
         Command::Promote { archive, target } => promotion::promote(draft, *archive, *target),
+        Command::FailBack { archive } => failback::start(draft, *archive),
     }
 }
 
@@ -212,7 +237,13 @@ pub(crate) fn evolve(state: &mut State, id: ArchiveId, event: &Event, stamp: Sta
         Event::Placed { source, device, destination, home } => {
             // The placement copies nothing, so it must not end the alert about the lag.
             let unprotected_since = archive::with_guid(state, source).and_then(|source| health(state, source)?.behind_since);
-            let mirror = Mirror { source, is_complete: false, behind_since: unprotected_since.or(Some(stamp.at)), error: None };
+            let mirror = Mirror {
+                source,
+                is_complete: false,
+                behind_since: unprotected_since.or(Some(stamp.at)),
+                error: None,
+                hands_back: None,
+            };
             archive::insert(
                 state,
                 Archive { as_mirror: Some(Box::new(mirror)), ..Archive::new(id, device, destination, home, stamp) },
@@ -255,6 +286,7 @@ pub(crate) fn evolve(state: &mut State, id: ArchiveId, event: &Event, stamp: Sta
         }),
         Event::TookOver { name } => {
             mirrored::take_over(state, id, stamp.at);
+            failback::note_takeover(state, id);
             archive::change(state, id, stamp, |row| {
                 (row.as_mirror, row.status) = (None, Status::Active);
                 row.repository.iter_mut().zip(name).for_each(|(repository, name)| repository.name = name);
@@ -264,5 +296,7 @@ pub(crate) fn evolve(state: &mut State, id: ArchiveId, event: &Event, stamp: Sta
             row.promotion = Some(Box::new(Promotion { former: row.home.copy, rebuilds_from: None }));
         }),
         Event::Returned => archive::change(state, id, stamp, |row| row.promotion = None),
+        Event::FailbackStarted { mirror, seal } => failback::started(state, id, mirror, seal, stamp),
+        Event::FailedBack { mirror } => failback::ended(state, id, mirror, stamp),
     }
 }

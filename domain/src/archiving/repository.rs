@@ -23,6 +23,7 @@ pub(crate) mod mirrored;
 mod reports;
 mod restriction;
 mod review;
+mod set_aside;
 mod settings;
 mod terms;
 mod trash;
@@ -53,7 +54,7 @@ pub(crate) use alerts::{mass_deletion_status, overdue_status, quota_status};
 pub(crate) use consequences::record_consequences;
 pub use correction::Correction;
 pub use credentials::{Access, CREDENTIALS_MAX, Credential, Holder, Issuance, NewArchive};
-pub(crate) use credentials::{await_credential, continue_from, end_backups, issue, revoke_all, revoke_credentials};
+pub(crate) use credentials::{await_credential, continue_from, issue, revoke_after, revoke_all, revoke_credentials};
 pub(crate) use files::forget_cas;
 pub use files::{DeviceFiles, Presented, Use};
 pub use growth::Baseline;
@@ -65,6 +66,9 @@ pub(crate) use restriction::fence_runs;
 pub use restriction::{REPORTED_LOCKS_MAX, Restriction};
 pub use review::due_for_review;
 pub(crate) use review::review;
+#[doc(hidden)]
+pub use set_aside::SetAside;
+pub(crate) use set_aside::{reinstate_credentials, set_credentials_aside};
 pub use settings::{BackupPolicy, DestinationSettings, SettingsChanges};
 pub use terms::{Receipt, Terms, is_pending};
 pub(crate) use terms::{record_lost_terms, record_receipt, refresh_terms, reissue_terms};
@@ -126,6 +130,12 @@ pub struct Repository {
     /// The origin of `usage`. `None` if the next report cannot be compared with it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub measured_by: Option<Reporter>,
+    /// The revoked credentials that a failback makes valid again.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub set_aside: Vec<SetAside>,
+    /// See [`lockout::Cause::NeedsFormerFiles`].
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub awaits_former_files: bool,
 }
 
 /// A command of an operator on one repository.
@@ -237,6 +247,14 @@ pub enum Event {
     LossRecorded {
         loss: Loss,
     },
+    /// See [`Repository::set_aside`].
+    CredentialsSetAside {
+        credentials: Vec<SetAside>,
+    },
+    /// Any others that were set aside stay revoked.
+    CredentialsReinstated {
+        credentials: Vec<Credential>,
+    },
 }
 
 impl RepositoryName {
@@ -275,6 +293,8 @@ impl Repository {
             acceptance: None,
             loss: None,
             measured_by: None,
+            set_aside: Vec::new(),
+            awaits_former_files: false,
         }
     }
 
@@ -335,6 +355,10 @@ pub(crate) fn decide(draft: &mut Draft<'_>, id: ArchiveId, command: Command) -> 
         }
         Command::RevokeCredential { credential } => {
             check_range("credential", credential.into(), 1, repository.last_credential.into())?;
+            if repository.credentials.iter().any(|issued| issued.id == credential && issued.access.can_add()) {
+                set_aside::discard_all(draft, id);
+            }
+            set_aside::discard(draft, id, |kept| kept == credential);
             credentials::revoke(draft, id, |issued| issued.id == credential);
         }
         Command::SetQuota { quota } if quota == repository.quota => {}
@@ -409,15 +433,20 @@ fn apply(repository: &mut Repository, event: &Event, now: Timestamp) {
         Event::CredentialsRevoked { credentials } => {
             repository.credentials.retain(|issued| !credentials.contains(&issued.id));
             repository.files.retain(|id, _| !credentials.contains(id));
+            repository.set_aside.retain(|kept| !credentials.contains(&kept.credential.id));
+            repository.awaits_former_files &= repository.credentials.iter().any(|issued| issued.access.can_add());
         }
         Event::FilesRecorded { credential, files } => {
             let can_add = repository.credentials.iter().any(|issued| issued.id == *credential && issued.access.can_add());
             if can_add && files.last_used_at.is_some() {
                 repository.awaits_credential = false;
+                repository.awaits_former_files = false;
             }
             repository.files.insert(*credential, files.clone());
         }
         Event::CredentialNeeded => repository.awaits_credential = true,
+        Event::CredentialsSetAside { credentials } => repository.set_aside.extend_from_slice(credentials),
+        Event::CredentialsReinstated { credentials } => repository.reinstate(credentials),
         Event::CredentialsRestricted { credentials, restriction } => {
             for credential in repository.credentials.iter_mut().filter(|issued| credentials.contains(&issued.id)) {
                 credential.restriction = Some(*restriction);
@@ -433,7 +462,13 @@ fn apply(repository: &mut Repository, event: &Event, now: Timestamp) {
             }
             repository.earlier_locks.clear();
         }
-        Event::LocksReported { locks } => repository.locks.clone_from(locks),
+        Event::LocksReported { locks } => {
+            // A new run shows that the device is back. Its server reports no use if it has seen the same files within the hour.
+            if locks.iter().any(|lock| !repository.locks.contains(lock)) {
+                repository.awaits_former_files = false;
+            }
+            repository.locks.clone_from(locks);
+        }
         Event::LossAccepted { acceptance } => repository.acceptance = Some(*acceptance),
         Event::LossRecorded { loss } => repository.loss = Some(*loss),
         Event::QuotaSet { quota } => repository.quota = *quota,

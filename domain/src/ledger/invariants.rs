@@ -347,12 +347,10 @@ fn alerts(state: &State, found: &mut Vec<Violation>) {
     let subjects = subjects.chain(providers.map(|subject| (AlertKind::IdentityProviderFailing, subject)));
     let subjects = subjects
         .chain(state.archives().iter().flat_map(|row| crate::alert::ARCHIVE_KINDS.map(|kind| (kind, ObjectRef::from(row.id)))));
-    let subjects = subjects.chain(
-        state
-            .destinations()
-            .iter()
-            .flat_map(|row| [AlertKind::MirrorBehind, AlertKind::PromotionNeeded].map(|kind| (kind, ObjectRef::from(row.id)))),
-    );
+    let subjects = subjects.chain(state.destinations().iter().flat_map(|row| {
+        [AlertKind::MirrorBehind, AlertKind::PromotionNeeded, AlertKind::FailbackNeeded]
+            .map(|kind| (kind, ObjectRef::from(row.id)))
+    }));
     // Include alerts whose subject no longer exists: they must be resolved.
     let subjects = subjects.chain(state.alerts().iter().map(|alert| (alert.kind, alert.subject)));
     for (kind, subject) in subjects {

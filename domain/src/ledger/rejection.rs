@@ -374,6 +374,10 @@ pub enum Rejection {
     RepairPossible {
         archive: ArchiveId,
     },
+    CannotFailBack {
+        archive: ArchiveId,
+        obstacle: crate::mirror::failback::Obstacle,
+    },
 }
 
 /// A store point that cannot take an archive.
@@ -581,9 +585,10 @@ impl Rejection {
                 Some((*archive).into())
             }
             Self::OutsideTrash { archive, .. } | Self::TrashDelay { archive, .. } => Some((*archive).into()),
-            Self::IsMirror { archive } | Self::MirrorRemains { archive } | Self::CannotPromote { archive, .. } => {
-                Some((*archive).into())
-            }
+            Self::IsMirror { archive }
+            | Self::MirrorRemains { archive }
+            | Self::CannotPromote { archive, .. }
+            | Self::CannotFailBack { archive, .. } => Some((*archive).into()),
             Self::MoveSwitched { id } => Some((*id).into()),
             Self::DrainFinished { drain } => Some((*drain).into()),
             Self::AlreadyFounded | Self::LevelNotNext { .. } | Self::LevelUnsupported { .. } => Some(ObjectRef::Cluster),

@@ -25,9 +25,14 @@ pub(super) fn has_findings(state: &State) -> bool {
 pub(super) fn plan(state: &State, now: Timestamp) -> Vec<Command> {
     let lost = archive::with_mirroring(state).filter_map(|row| mirror::source_of(state, row));
     let lost: BTreeSet<_> = lost.filter(|source| mirror::awaits_promotion(state, source)).map(|row| row.destination).collect();
+    let returned: BTreeSet<_> = mirror::failback::awaited(state).map(|row| row.destination).collect();
     let (mut commands, mut placed) = (Vec::new(), Vec::new());
     for destination in state.destinations().iter() {
-        let findings = Findings { is_late: is_late(state, destination, now), awaits_promotion: lost.contains(&destination.id) };
+        let findings = Findings {
+            is_late: is_late(state, destination, now),
+            awaits_promotion: lost.contains(&destination.id),
+            awaits_failback: returned.contains(&destination.id),
+        };
         if findings != destination.mirroring.findings {
             commands.push(Command::Record { destination: destination.id, findings });
         }

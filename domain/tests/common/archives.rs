@@ -48,6 +48,10 @@ pub(super) fn archives() -> Vec<Specimen> {
             Archive { awaits_audit: true, ..archive() },
         "failing": Archive { job_error: Some(_), .. } => Archive { job_error: Some(super::text("I/O error")), ..archive() },
         "moving": Archive { moving: Some(_), .. } => Archive { moving: Some(MOVE), move_failed_at: Some(NOW), ..archive() },
+        "taken_over": Archive { takeover: Some(_), .. } => Archive {
+            takeover: Some(Box::new(mirror::failback::Takeover { source: mirrors::PARTNER.copy.guid, last_credential: 300 })),
+            ..archive()
+        },
         "repository": Archive { repository: Some(_), .. } =>
             Archive { repository: Some(Box::new(repositories::repository())), ..archive() },
         "mirror": Archive { as_mirror: Some(_), .. } => Archive {
@@ -258,6 +262,7 @@ fn archive() -> Archive {
         link: None,
         repair_until: None,
         verified_at: None,
+        takeover: None,
         promotion: None,
         created: STAMP,
         changed: STAMP,

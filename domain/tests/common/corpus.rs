@@ -57,8 +57,10 @@ pub const DEVICE_FILES: [&str; 3] =
     ["device_files.proposals.v1.bin", "device_files.journal.v1.bin", "device_files.journal.v1.txt"];
 /// A history of accepted losses and of the scrub, from [`Level::SEVENTH`](bursar_domain::Level::SEVENTH) on.
 pub const LOSSES: [&str; 3] = ["losses.proposals.v1.bin", "losses.journal.v1.bin", "losses.journal.v1.txt"];
+/// A history of a failback, from [`Level::SEVENTH`](bursar_domain::Level::SEVENTH) on.
+pub const FAILBACK: [&str; 3] = ["failback.proposals.v1.bin", "failback.journal.v1.bin", "failback.journal.v1.txt"];
 /// All histories, as (proposals, journal, summary).
-pub const HISTORIES: [[&str; 3]; 20] = [
+pub const HISTORIES: [[&str; 3]; 21] = [
     MIXED,
     FIRST_LEVEL,
     FREE_SPACE,
@@ -79,6 +81,7 @@ pub const HISTORIES: [[&str; 3]; 20] = [
     SIGN_IN,
     DEVICE_FILES,
     LOSSES,
+    FAILBACK,
 ];
 
 /// The directory of the corpus.

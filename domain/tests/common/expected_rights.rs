@@ -97,6 +97,16 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
             let successor = row.and_then(|row| mirror::promotable(state, row)).map(|row| of_destination(state, row.destination));
             ("storage.archive.purge", at((*archive).into()).into_iter().chain(successor).collect())
         }
+        Command::Archive(archive::Command::Mirror(mirror::Command::FailBack { archive })) => {
+            let mut rights = Vec::from_iter(at((*archive).into()).into_iter().map(|place| ("storage.archive.purge", place)));
+            let former = state.archives().get(*archive).filter(|row| mirror::failback::running_from(state, row).is_none());
+            if let Some(live) = former.and_then(|row| mirror::failback::successor(state, row)) {
+                rights
+                    .extend(["storage.archive.purge", "cpd.restore"].map(|name| (name, of_destination(state, live.destination))));
+                return Some(Required::Each(rights));
+            }
+            ("storage.archive.purge", at((*archive).into()))
+        }
         Command::Archive(archive::Command::Place { destination, .. }) => {
             return Some(Required::AllOf(vec!["cpd.login", "storage.store_point.read"], of_destination(state, *destination)));
         }

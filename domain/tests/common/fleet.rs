@@ -234,6 +234,7 @@ pub(super) fn alerts() -> Vec<Specimen> {
         "mass_deletion": Kind::MassDeletion => Kind::MassDeletion,
         "mirror_behind": Kind::MirrorBehind => Kind::MirrorBehind,
         "promotion_needed": Kind::PromotionNeeded => Kind::PromotionNeeded,
+        "failback_needed": Kind::FailbackNeeded => Kind::FailbackNeeded,
     };
     fn with_severity(severity: Severity) -> Alert {
         Alert { severity, ..alert() }
@@ -291,6 +292,7 @@ pub(super) fn alerts() -> Vec<Specimen> {
         "not_healed": Reason::NotHealed => Reason::NotHealed,
         "not_deleted": Reason::NotDeleted => Reason::NotDeleted,
         "no_complete_round": Reason::NoCompleteRound => Reason::NoCompleteRound,
+        "home_returned": Reason::HomeReturned => Reason::HomeReturned,
         "nodes_differ": Reason::NodesDiffer => Reason::NodesDiffer,
         "lag_above_limit": Reason::LagAboveLimit => Reason::LagAboveLimit,
         "leader_lost": Reason::LeaderLost => Reason::LeaderLost,

@@ -16,7 +16,7 @@ pub fn commands() -> Vec<(Actor, Command)> {
     let archive = fleet.add_repository(first);
     fleet.run(ADMINISTRATOR, Fleet::mirroring(Fleet::DESTINATION, Some(Fleet::OFFSITE)));
     fleet.settle();
-    let findings = Findings { is_late: true, awaits_promotion: false };
+    let findings = Findings { is_late: true, awaits_promotion: false, awaits_failback: false };
     fleet.run(Fleet::LEADER, archive::Command::Mirror(mirror::Command::Record { destination: Fleet::DESTINATION, findings }));
     fleet.catch_up(archive, None);
     fleet.set_damage(archive, Some(Damage::Objects { count: 2, first: "block-7".into() }));

@@ -7,7 +7,7 @@ use bursar_domain::{
     encoding::{DecodeError, decode, encode},
     mirror::{
         self, Findings, IssuedLink, Link, Mirror, Mirroring, Obstacle, Pairing, Progress, Promotion, Report, Role, Schedule,
-        Settings, Target,
+        Settings, Target, failback,
     },
 };
 
@@ -18,7 +18,7 @@ use super::{
 };
 
 pub(super) const MIRROR: ArchiveId = ArchiveId(70_001);
-pub(super) const FINDINGS: Findings = Findings { is_late: true, awaits_promotion: true };
+pub(super) const FINDINGS: Findings = Findings { is_late: true, awaits_promotion: true, awaits_failback: false };
 pub(super) const SETTINGS: Settings = Settings { target: DestinationId(131), schedule: SCHEDULE, lag_limit_seconds: 70_000 };
 pub(super) const MIRRORING: Mirroring = Mirroring { settings: Some(SETTINGS), since: NOW, findings: FINDINGS };
 pub(super) const PROMOTION: Promotion = Promotion { former: HOME.copy, rebuilds_from: Some(MIRROR) };
@@ -31,7 +31,7 @@ const SCHEDULE: Schedule =
     Schedule { rate_bytes_per_second: Some(5_000_000_000), window: Some(DailyWindow { from_minute: 1_320, to_minute: 360 }) };
 
 pub(super) fn variants() -> Vec<Specimen> {
-    use mirror::Command::{Place, Promote, Record as RecordFindings, Review};
+    use mirror::Command::{FailBack, Place, Promote, Record as RecordFindings, Review};
     fn submitted(command: mirror::Command) -> Submission {
         submission(archive::Command::Mirror(command).into())
     }
@@ -42,6 +42,9 @@ pub(super) fn variants() -> Vec<Specimen> {
     let commands = family! { "mirror_command": mirror::Command => Submission, submitted, command;
         "place": Place { .. } => Place { mirrors: vec![(ARCHIVE, STORE_POINT)] },
         "review": Review { .. } => Review { archives: vec![ARCHIVE], at: NOW },
+        "fail_back": FailBack { .. } => FailBack { archive: ARCHIVE },
+        "record_failback": RecordFindings { findings: Findings { awaits_failback: true, .. }, .. } =>
+            RecordFindings { destination: DESTINATION, findings: Findings { awaits_failback: true, ..FINDINGS } },
         "record": RecordFindings { .. } => RecordFindings { destination: DESTINATION, findings: FINDINGS },
         "rebuild": Promote { target: Target::StorePoint(_), .. } =>
             Promote { archive: ARCHIVE, target: Target::StorePoint(STORE_POINT) },
@@ -55,8 +58,12 @@ pub(super) fn variants() -> Vec<Specimen> {
     let reports = family! { "mirror_report": Report => Submission, reported, mirror_report;
         "link_stored": Report::LinkStored { .. } => Report::LinkStored { issued: cursor(301) },
         "link_lost": Report::LinkLost => Report::LinkLost,
+        "taken_back": Report::Progress(Progress { taken_back: Some(_), .. }) =>
+            Report::Progress(Progress { caught_up: None, behind_since: Some(NOW), error: None, taken_back: Some(cursor(301)) }),
         "progress": Report::Progress(_) =>
-            Report::Progress(Progress { caught_up: Some(PARTNER.copy), behind_since: Some(NOW), error: Some("timeout".into()) }),
+            Report::Progress(Progress {
+                caught_up: Some(PARTNER.copy), behind_since: Some(NOW), error: Some("timeout".into()), taken_back: None,
+            }),
         "repair": Report::Repair { .. } => Report::Repair { repaired: Some(objects()), is_stuck: true },
         "rebuilt": Report::Rebuilt => Report::Rebuilt,
     };
@@ -70,6 +77,8 @@ pub(super) fn variants() -> Vec<Specimen> {
         "source": Role::Source => Role::Source,
         "rebuilding": Role::Rebuilding => Role::Rebuilding,
         "mirror": Role::Mirror => Role::Mirror,
+        "taking_back": Role::TakingBack { .. } => Role::TakingBack { seal: cursor(111) },
+        "handing_back": Role::HandingBack { .. } => Role::HandingBack { seal: cursor(111) },
     };
     fn obstacle(stored: &StoredRequest) -> &Obstacle {
         let Rejection::CannotPromote { obstacle, .. } = refusal(stored) else { panic!("another rejection") };
@@ -88,7 +97,23 @@ pub(super) fn variants() -> Vec<Specimen> {
         "linked": Tasks { .. } =>
             Tasks { links: [(ARCHIVE, link(Role::Source))].into(), mirror_schedule: SCHEDULE, ..Tasks::default() },
     };
-    [commands, reports, roles, obstacles, tasks].into_iter().flatten().collect()
+    [commands, reports, roles, obstacles, failback_obstacles(), tasks].into_iter().flatten().collect()
+}
+
+fn failback_obstacles() -> Vec<Specimen> {
+    use failback::Obstacle;
+    fn obstacle(stored: &StoredRequest) -> &Obstacle {
+        let Rejection::CannotFailBack { obstacle, .. } = refusal(stored) else { panic!("another rejection") };
+        obstacle
+    }
+    let refused_for = |obstacle| refused(Rejection::CannotFailBack { archive: ARCHIVE, obstacle });
+    family! { "failback_obstacle": Obstacle => StoredRequest, refused_for, obstacle;
+        "no_successor": Obstacle::NoSuccessor => Obstacle::NoSuccessor,
+        "home_unavailable": Obstacle::HomeUnavailable => Obstacle::HomeUnavailable,
+        "successor_unavailable": Obstacle::SuccessorUnavailable => Obstacle::SuccessorUnavailable,
+        "successor_superseded": Obstacle::SuccessorSuperseded => Obstacle::SuccessorSuperseded,
+        "busy": Obstacle::Busy => Obstacle::Busy,
+    }
 }
 
 pub(super) const fn event(event: mirror::Event) -> Event {
@@ -110,5 +135,11 @@ pub(super) fn issued_link(role: Role) -> Box<IssuedLink> {
 }
 
 pub(super) fn mirror() -> Box<Mirror> {
-    Box::new(Mirror { source: PARTNER.copy.guid, is_complete: true, behind_since: Some(NOW), error: Some(text("timeout")) })
+    Box::new(Mirror {
+        source: PARTNER.copy.guid,
+        is_complete: true,
+        behind_since: Some(NOW),
+        error: Some(text("timeout")),
+        hands_back: None,
+    })
 }

@@ -212,5 +212,7 @@ pub(super) fn repository() -> Repository {
         acceptance: None,
         loss: None,
         measured_by: None,
+        set_aside: Vec::new(),
+        awaits_former_files: false,
     }
 }

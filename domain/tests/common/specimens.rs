@@ -1187,6 +1187,14 @@ pub fn events() -> Vec<Specimen> {
             repositories::event(repository::Event::RolledBack { to: NOW, batch: repositories::BATCH }),
         "archive.files_recorded": Event::Archive(archive::Event::Repository { event: repository::Event::FilesRecorded { .. }, .. }) =>
             repositories::event(repository::Event::FilesRecorded { credential: 300, files: repositories::files() }),
+        "archive.credentials_set_aside": Event::Archive(archive::Event::Repository { event: repository::Event::CredentialsSetAside { .. }, .. }) =>
+            repositories::event(repository::Event::CredentialsSetAside { credentials: vec![repository::SetAside {
+                credential: repositories::credential(repository::Access::Backup), files: Some(repositories::files()), epoch: cursor(42).epoch,
+            }] }),
+        "archive.credentials_reinstated": Event::Archive(archive::Event::Repository { event: repository::Event::CredentialsReinstated { .. }, .. }) =>
+            repositories::event(repository::Event::CredentialsReinstated {
+                credentials: vec![repositories::credential(repository::Access::Backup)],
+            }),
         "archive.credential_needed": Event::Archive(archive::Event::Repository { event: repository::Event::CredentialNeeded, .. }) =>
             repositories::event(repository::Event::CredentialNeeded),
         "archive.credentials_restricted": Event::Archive(archive::Event::Repository { event: repository::Event::CredentialsRestricted { .. }, .. }) =>
@@ -1234,6 +1242,10 @@ pub fn events() -> Vec<Specimen> {
             mirrors::event(mirror::Event::RepairFailed),
         "archive.promoted": Event::Archive(archive::Event::Mirror { event: mirror::Event::Promoted { .. }, .. }) =>
             mirrors::event(mirror::Event::Promoted { destination: DESTINATION, home: archives::HOME, mirror: mirrors::MIRROR }),
+        "archive.failback_started": Event::Archive(archive::Event::Mirror { event: mirror::Event::FailbackStarted { .. }, .. }) =>
+            mirrors::event(mirror::Event::FailbackStarted { mirror: mirrors::MIRROR, seal: cursor(301) }),
+        "archive.failed_back": Event::Archive(archive::Event::Mirror { event: mirror::Event::FailedBack { .. }, .. }) =>
+            mirrors::event(mirror::Event::FailedBack { mirror: mirrors::MIRROR }),
         "archive.rebuilt": Event::Archive(archive::Event::Mirror { event: mirror::Event::Rebuilt { .. }, .. }) =>
             mirrors::event(mirror::Event::Rebuilt { home: archives::HOME }),
         "archive.took_over": Event::Archive(archive::Event::Mirror { event: mirror::Event::TookOver { .. }, .. }) =>
@@ -1452,6 +1464,8 @@ pub fn rejections() -> Vec<Specimen> {
         "second_factor_required": Rejection::SecondFactorRequired => Rejection::SecondFactorRequired,
         "trash_delay": Rejection::TrashDelay { .. } => Rejection::TrashDelay { archive: ARCHIVE, until: LATER },
         "repair_possible": Rejection::RepairPossible { .. } => Rejection::RepairPossible { archive: ARCHIVE },
+        "cannot_fail_back": Rejection::CannotFailBack { .. } =>
+            Rejection::CannotFailBack { archive: ARCHIVE, obstacle: mirror::failback::Obstacle::NoSuccessor },
         "internal_error": Rejection::Internal => Rejection::Internal,
     }
 }

@@ -25,6 +25,7 @@ fn history_of(seed: u64) -> History {
     match seed % 6 {
         0 => History::with_archives(seed),
         3 => History::with_repositories(seed),
+        5 if seed % 12 == 11 => History::with_failbacks(seed),
         5 => History::with_mirrors(seed),
         _ => History::new(seed),
     }

@@ -28,7 +28,7 @@ use bursar_domain::{
     ArchiveGuid, Cursor, Epoch, ServerId, Timestamp,
     archive::{CopyId, ObjectSummary},
     destination::DailyWindow,
-    mirror::{Link, Pairing, Report},
+    mirror::{Link, Pairing, Report, Role},
     server::Addresses,
 };
 use bursar_macros::boxed;
@@ -168,6 +168,21 @@ impl Mirrors {
     pub fn link(&self, copy: CopyId) -> Option<Arc<Link>> {
         let (_, epoch) = self.0.host.membership()?;
         self.0.links.paired(copy, epoch).filter(|link| link.own.server == self.0.server)
+    }
+
+    /// Puts a link in force. A copy that is handed back is sealed first, so that no client adds to it after its source has read it.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn store_link(&self, link: Link) -> Result<(), ArchiveRefusal> {
+        if let Some(Pairing { role: Role::HandingBack { seal }, .. }) = link.pairing {
+            let hosted = self.0.host.store_point(link.own.store_point).filter(|hosted| hosted.is_online);
+            let hosted = hosted.ok_or_else(|| self.0.host.offline_refusal(link.own.store_point))?;
+            hosted.store.seal(link.own.copy, seal).await?;
+            // A mirror records no removals, and those of its time as a source must not count after another promotion.
+            hosted.store.record_removals(link.own.copy, false).await?;
+        }
+        let stored = self.0.links.store(link).await;
+        stored.map(drop).map_err(|error| Code::DiskError.because(format!("cannot store the link: {error}")))
     }
 
     /// For a source: compares the two copies by their heads or their digests. An inventory records removals from now on.

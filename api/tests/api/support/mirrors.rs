@@ -68,7 +68,7 @@ impl World {
     pub fn report_lag(&self, seconds: Option<u64>) {
         let now = self.authority.state().time();
         let behind_since = seconds.map(|seconds| Timestamp(now.0 - seconds * 1_000));
-        let progress = Progress { caught_up: Some(self.home(MIRROR).copy), behind_since, error: None };
+        let progress = Progress { caught_up: Some(self.home(MIRROR).copy), behind_since, error: None, taken_back: None };
         self.report_on_mirror(1, mirror::Report::Progress(progress));
     }
 

@@ -67,7 +67,9 @@ pub fn alert_status(state: &State, kind: Kind, subject: ObjectRef) -> AlertStatu
         (Kind::DeviceBackupOverdue, ObjectRef::Archive(id)) => repository::overdue_status(state, id),
         (Kind::ArchiveQuota, ObjectRef::Archive(id)) => repository::quota_status(state, id),
         (Kind::MassDeletion, ObjectRef::Archive(id)) => repository::mass_deletion_status(state, id),
-        (Kind::MirrorBehind | Kind::PromotionNeeded, ObjectRef::Destination(id)) => mirror::alert_status(state, kind, id),
+        (Kind::MirrorBehind | Kind::PromotionNeeded | Kind::FailbackNeeded, ObjectRef::Destination(id)) => {
+            mirror::alert_status(state, kind, id)
+        }
         (Kind::UnknownCopies, ObjectRef::StorePoint(id)) => unknown_copies(state, id),
         (Kind::StorePointUnwritable, ObjectRef::StorePoint(id)) => store_point_unwritable(state, id),
         (Kind::ScrubOverdue, ObjectRef::StorePoint(id)) => scrub_overdue(state, id),

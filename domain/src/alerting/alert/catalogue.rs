@@ -729,6 +729,7 @@ catalogue! {
                  certificate, if you use one.",
             )
             .with("bursar cluster certificates ca"),
+            Step::checked(Check::DevicesUseFormerFiles, "After a failback, back up with the files from before the promotion."),
             Step::checked(
                 Check::DevicesHaveCredentials,
                 "Check that all devices have a credential. If not, issue one, and back up with it. That also helps in the other cases.",
@@ -778,5 +779,14 @@ catalogue! {
             Step::manual("Back up again.").with("restic backup --force PATH"),
         ],
         ..INCIDENT
+    },
+    FailbackNeeded = "failback_needed" => Entry {
+        name: "Failback needed",
+        text: "Archives lack the backups since their promotion: NAME",
+        cause: "Mirrors have taken over in place, and the former homes are readable again.",
+        effects: "The backups of each device are split between two archives, and the newest ones may have only one copy.",
+        remedy: &[Step::checked(Check::Ended, "Join the two archives of each device. The alert ends when the homes have all backups.")
+            .with("bursar destination failback DESTINATION --wait")],
+        ..CRITICAL
     },
 }

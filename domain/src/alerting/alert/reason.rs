@@ -102,6 +102,7 @@ reasons! {
     NotHealed = "not_healed" => "objects are lost, and the device has not repaired the repository and backed up since",
     NotDeleted = "not_deleted" => "no deletion explains it",
     NoCompleteRound = "no_complete_round" => "the scrub has completed no round for two of its intervals",
+    HomeReturned = "home_returned" => "homes have returned after their mirrors took over",
 }
 
 impl Reason {

@@ -107,6 +107,7 @@ impl Checker<'_> {
             Check::NoAddressLost => Ok(self.lockouts(Remedy::RedirectAddress)),
             Check::DevicesTrustServers => Ok(self.lockouts(Remedy::ReplaceCaFile)),
             Check::DevicesHaveCredentials => Ok(self.lockouts(Remedy::NewCredential)),
+            Check::DevicesUseFormerFiles => Ok(self.lockouts(Remedy::UseFormerFiles)),
         }
     }
 

@@ -191,7 +191,7 @@ pub(crate) fn identity_provider_changed(draft: &mut Draft<'_>, provider: Identit
 
 /// Updates the alerts about the mirrors of a destination's archives.
 pub(crate) fn mirrors_changed(draft: &mut Draft<'_>, destination: DestinationId) {
-    update(draft, &[(Kind::MirrorBehind, destination.into()), (Kind::PromotionNeeded, destination.into())]);
+    update(draft, &[Kind::MirrorBehind, Kind::PromotionNeeded, Kind::FailbackNeeded].map(|kind| (kind, destination.into())));
 }
 
 /// The kinds of alerts that follow from the state of an archive.

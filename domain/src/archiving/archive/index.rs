@@ -100,6 +100,8 @@ pub(crate) struct ArchiveIndex {
     mirrors: OrdSet<(DeviceId, ArchiveId)>,
     /// Archives that are mirrors, or have a link, a pending repair or a promotion.
     with_mirroring: OrdSet<ArchiveId>,
+    /// Archives that may have been mirrors.
+    possible_successors: OrdSet<ArchiveId>,
     /// Archives whose link their server must store.
     awaiting_link: OrdSet<(ServerId, ArchiveId)>,
     /// Moves whose leftover copy a server must delete.
@@ -135,6 +137,11 @@ pub fn mirrors_of_device(state: &State, device: DeviceId) -> impl Iterator<Item 
 /// The archives that are mirrors, or have a link, a pending repair or a promotion.
 pub fn with_mirroring(state: &State) -> impl Iterator<Item = &Archive> {
     state.tables.archive_index.with_mirroring.iter().filter_map(|id| row(state, *id))
+}
+
+/// Includes all archives that have taken over in place.
+pub(crate) fn possible_successors(state: &State) -> impl Iterator<Item = &Archive> {
+    state.tables.archive_index.possible_successors.iter().filter_map(|id| row(state, *id))
 }
 
 /// The archives whose links a server has yet to store.
@@ -251,6 +258,9 @@ impl ArchiveIndex {
         }
         if archive.is_mirror() || archive.link.is_some() || archive.repair_until.is_some() || archive.promotion.is_some() {
             update.apply(&mut self.with_mirroring, id);
+        }
+        if archive.may_have_taken_over() && status.is_stored() {
+            update.apply(&mut self.possible_successors, id);
         }
         if archive.link.as_ref().is_some_and(|issued| issued.awaits_receipt) {
             update.apply(&mut self.awaiting_link, (home.server, id));

@@ -30,7 +30,9 @@ impl NounCommand for Command {
         match self {
             Self::Purge { archive }
             | Self::Repository { archive, .. }
-            | Self::Mirror(mirror::Command::Promote { archive, .. }) => Some((*archive).into()),
+            | Self::Mirror(mirror::Command::Promote { archive, .. } | mirror::Command::FailBack { archive }) => {
+                Some((*archive).into())
+            }
             Self::IssueCredential(_) | Self::Review { .. } | Self::Mirror(_) => None,
             Self::Place { .. } | Self::Advance { .. } | Self::Report { .. } => None,
         }
@@ -58,7 +60,7 @@ impl NounCommand for Command {
             } => Required::permission(Permission::DeviceEdit, Place::FLEET),
             Self::Purge { archive }
             | Self::Repository { archive, .. }
-            | Self::Mirror(mirror::Command::Promote { archive, .. }) => {
+            | Self::Mirror(mirror::Command::Promote { archive, .. } | mirror::Command::FailBack { archive }) => {
                 Required::permission(Permission::ArchivePurge, state.place_of((*archive).into()))
             }
             Self::Advance { .. } | Self::Review { .. } | Self::Mirror(_) => Required::Actor(actor == Actor::Duty(Duty::Archives)),
@@ -73,6 +75,8 @@ impl NounCommand for Command {
             Self::Repository {
                 command: repository::Command::ResumeCredentials | repository::Command::AcceptLoss { .. }, ..
             } => Level::SEVENTH,
+            Self::Mirror(mirror::Command::FailBack { .. }) => Level::SEVENTH,
+            Self::Mirror(mirror::Command::Record { findings, .. }) if findings.awaits_failback => Level::SEVENTH,
             Self::IssueCredential(_) | Self::Repository { .. } | Self::Review { .. } | Self::Mirror(_) => Level::SIXTH,
         }
     }
@@ -115,6 +119,8 @@ impl NounEvent for Event {
         Repository(RepositoryEvent::LocksReported) => "archive.locks_reported",
         Repository(RepositoryEvent::LossAccepted) => "archive.loss_accepted",
         Repository(RepositoryEvent::LossRecorded) => "archive.loss_recorded",
+        Repository(RepositoryEvent::CredentialsSetAside) => "archive.credentials_set_aside",
+        Repository(RepositoryEvent::CredentialsReinstated) => "archive.credentials_reinstated",
         Mirror(MirrorEvent::Placed) => "archive.mirror_placed",
         Mirror(MirrorEvent::LinkIssued) => "archive.link_issued",
         Mirror(MirrorEvent::LinkStored) => "archive.link_stored",
@@ -127,6 +133,8 @@ impl NounEvent for Event {
         Mirror(MirrorEvent::TookOver) => "archive.took_over",
         Mirror(MirrorEvent::Superseded) => "archive.superseded",
         Mirror(MirrorEvent::Returned) => "archive.returned",
+        Mirror(MirrorEvent::FailbackStarted) => "archive.failback_started",
+        Mirror(MirrorEvent::FailedBack) => "archive.failed_back",
     }
 
     fn subject(&self) -> ObjectRef {

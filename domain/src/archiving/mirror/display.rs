@@ -12,6 +12,7 @@ impl fmt::Display for Command {
             Self::Place { mirrors } => write!(f, "place mirrors ({})", mirrors.len()),
             Self::Review { archives, .. } => write!(f, "review mirrored archives ({})", archives.len()),
             Self::Record { destination, findings } => write!(f, "record for {destination}: {findings}"),
+            Self::FailBack { archive } => write!(f, "fail {archive} back"),
             Self::Promote { archive, target: Target::InPlace } => write!(f, "promote the mirror of {archive} in place"),
             Self::Promote { archive, target: Target::StorePoint(target) } => {
                 write!(f, "rebuild {archive} from its mirror on {target}")
@@ -23,6 +24,9 @@ impl fmt::Display for Command {
 impl fmt::Display for Findings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(if self.is_late { "a mirror has reached the lag limit" } else { "no mirror has reached the lag limit" })?;
+        if self.awaits_failback {
+            f.write_str(", and an archive awaits its failback")?;
+        }
         if self.awaits_promotion { f.write_str(", and a lost archive awaits its promotion") } else { Ok(()) }
     }
 }
@@ -56,6 +60,8 @@ impl Event {
             Self::TookOver { .. } => write!(f, "the {mirror}{archive} is now the archive of its device"),
             Self::Superseded => write!(f, "{archive} superseded by its mirror"),
             Self::Returned => write!(f, "the superseded {archive} is readable again, and is kept"),
+            Self::FailbackStarted { mirror, .. } => write!(f, "{archive} is taking back the backups of {mirror}"),
+            Self::FailedBack { mirror } => write!(f, "{archive} has taken back all backups of {mirror}"),
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::{
     time::Timestamp,
 };
 
-use super::{promotable, source_of};
+use super::{is_being_filled, promotable, source_of};
 
 /// What is lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,7 +79,7 @@ pub fn loss_of_home<'s>(state: &'s State, archive: &'s Archive) -> Option<Loss<'
 }
 
 fn survives(state: &State, archive: &Archive, scope: Scope) -> bool {
-    archive.is_available(state) && archive.rebuilds_from().is_none() && !scope.contains(state, archive.home)
+    archive.is_available(state) && !is_being_filled(state, archive) && !scope.contains(state, archive.home)
 }
 
 fn loss_of_source<'s>(state: &'s State, source: &'s Archive, scope: Scope) -> Option<Loss<'s>> {

@@ -45,12 +45,20 @@ pub struct Pairing {
 
 /// What the own copy is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Role {
     Source,
     /// A source that its server must create, and fill from the mirror.
     Rebuilding,
     Mirror,
+    /// A source that must take all objects of its mirror in a [failback](super::failback). From feature level 7 on, like the role below.
+    TakingBack {
+        seal: Generation,
+    },
+    /// That mirror. Its server seals it before it stores the link. It does not follow its source yet.
+    HandingBack {
+        seal: Generation,
+    },
 }
 
 /// The latest link that was issued to the present home of an archive.
@@ -64,11 +72,12 @@ pub struct IssuedLink {
 
 impl Pairing {
     fn of(state: &State, archive: &Archive) -> Option<Self> {
-        let partner = partner(state, archive)?.home;
+        let other = partner(state, archive)?;
+        let partner = other.home;
         let role = match archive.rebuilds_from() {
             Some(_) => Role::Rebuilding,
-            None if archive.is_mirror() => Role::Mirror,
-            None => Role::Source,
+            None if archive.is_mirror() => archive.hands_back().map_or(Role::Mirror, |seal| Role::HandingBack { seal }),
+            None => other.hands_back().map_or(Role::Source, |seal| Role::TakingBack { seal }),
         };
         Some(Self {
             role,

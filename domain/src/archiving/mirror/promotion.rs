@@ -1,7 +1,7 @@
 //! The rules for operators who replace a lost home with its mirror.
 //!
 //! A lost home cannot be sealed, so only a person can decide that it is lost. Nothing here deletes it: if it returns, it is merged
-//! into the new home, or stays an archive of its own.
+//! into the new home, or stays an archive of its own until its [failback](super::failback).
 
 use std::fmt;
 
@@ -157,7 +157,7 @@ fn take_over(draft: &mut Draft<'_>, named: ArchiveId, mirror: &Archive) -> Outco
     // The credentials of the source are signed for its destination.
     repository::await_credential(draft, *id);
     if let Some(source) = &source {
-        repository::end_backups(draft, source.id);
+        repository::set_credentials_aside(draft, source.id);
         if source.rebuilds_from().is_some() {
             emit(draft, source.id, Event::Rebuilt { home: source.home });
         }

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     alert,
-    archive::{Archive, CopyId, ObjectSummary},
+    archive::{Archive, CopyId, Generation, ObjectSummary},
     cursor::Cursor,
     draft::Draft,
     nouns::ArchiveId,
@@ -13,7 +13,7 @@ use crate::{
     time::Timestamp,
 };
 
-use super::{Event, Mirror, current, emit, link, partner, promotion};
+use super::{Event, Mirror, current, emit, failback, link, partner, promotion};
 
 /// How long the alert about damage waits for a repair that makes no progress.
 const REPAIR_MS: u64 = 2 * 60 * 1_000;
@@ -47,6 +47,9 @@ pub struct Progress {
     /// By the clock of the server.
     pub behind_since: Option<Timestamp>,
     pub error: Option<String>,
+    /// The [seal](Mirror::hands_back) of the mirror whose objects the source has taken back. From feature level 7 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub taken_back: Option<Generation>,
 }
 
 /// The report comes from the home of `archive`.
@@ -70,13 +73,18 @@ fn record_progress(draft: &mut Draft<'_>, source: &Archive, progress: &Progress)
     let now = draft.now();
     let Some(row) = current(draft.state(), source) else { return };
     let Some(former) = row.as_mirror.as_deref() else { return };
+    if former.hands_back.is_some() && progress.taken_back == former.hands_back {
+        let mirror = row.id;
+        return failback::end(draft, source.id, mirror);
+    }
     // The clock of a server can be ahead.
     let reported = progress.behind_since.map(|since| since.min(now));
-    let has_caught_up = progress.caught_up == Some(row.home.copy);
+    // During a failback, that can only be a report from before the promotion.
+    let has_caught_up = progress.caught_up == Some(row.home.copy) && former.hands_back.is_none();
     let behind_since = if has_caught_up { reported } else { former.behind_since.into_iter().chain(reported).min() };
     let is_complete = former.is_complete || has_caught_up;
     let error = progress.error.as_deref().map(|error| Text::of_output(error, ERROR_CHARACTERS_MAX));
-    if *former != (Mirror { source: former.source, is_complete, behind_since, error: error.clone() }) {
+    if *former != (Mirror { is_complete, behind_since, error: error.clone(), ..*former }) {
         let id = row.id;
         emit(draft, id, Event::Progressed { is_complete, behind_since, error });
     }

@@ -67,10 +67,15 @@ fn new_guid(state: &State, source: &Archive, target: DestinationId) -> ArchiveGu
     let is_mirrored = |guid| {
         archive::mirrors_of_device(state, source.device).any(|row| row.as_mirror.as_ref().is_some_and(|it| it.source == guid))
     };
-    let source = source.guid;
-    let hashes = (0_u64..).map(|attempt| Hash::of(format!("bursar mirror 1 {source} {} {attempt}", target.0).as_bytes()));
-    let mut guids = hashes.map(|hash| ArchiveGuid(*hash.0.first_chunk().expect("32 bytes")));
-    guids.find(|guid| archive::with_guid(state, *guid).is_none() && !is_mirrored(*guid)).expect("the ledger is finite")
+    guids(source.guid, target)
+        .find(|guid| archive::with_guid(state, *guid).is_none() && !is_mirrored(*guid))
+        .expect("the ledger is finite")
+}
+
+/// The GUIDs that the mirrors of a source get in a target, in this order.
+pub(super) fn guids(source: ArchiveGuid, target: DestinationId) -> impl Iterator<Item = ArchiveGuid> {
+    let hashes = (0_u64..).map(move |attempt| Hash::of(format!("bursar mirror 1 {source} {} {attempt}", target.0).as_bytes()));
+    hashes.map(|hash| ArchiveGuid(*hash.0.first_chunk().expect("32 bytes")))
 }
 
 /// Whether [`Command::Review`](super::Command::Review) would change an archive at `now`.

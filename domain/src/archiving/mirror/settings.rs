@@ -58,6 +58,9 @@ pub struct Findings {
     pub is_late: bool,
     /// See [`awaits_promotion`](super::awaits_promotion).
     pub awaits_promotion: bool,
+    /// An archive has returned, and may lack the backups of its [successor](super::failback). From feature level 7 on.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_failback: bool,
 }
 
 impl Mirroring {
@@ -150,6 +153,7 @@ pub(crate) fn alert_status(state: &State, kind: Kind, destination: DestinationId
     let reason = match kind {
         Kind::MirrorBehind if findings.is_late => Reason::LagAboveLimit,
         Kind::PromotionNeeded if findings.awaits_promotion => Reason::Abandoned,
+        Kind::FailbackNeeded if findings.awaits_failback => Reason::HomeReturned,
         _ => return AlertStatus::Inactive,
     };
     AlertStatus::Fires { reason, extent: Extent::Partial, inhibited_by: None }

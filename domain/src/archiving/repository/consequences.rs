@@ -60,6 +60,9 @@ impl Touched {
                 self.servers.extend(offline);
                 self.archives.insert(*archive);
             }
+            Event::Archive(archive::Event::Mirror { archive, event: mirror::Event::FailbackStarted { mirror, .. } }) => {
+                self.archives.extend([*archive, *mirror]);
+            }
             // These decide whether a device still needs an archive that is lost.
             Event::Device(device::Event::Reactivated { .. }) => self.all_archives = true,
             Event::Device(device::Event::Deactivated { .. } | device::Event::Removed { .. }) => {

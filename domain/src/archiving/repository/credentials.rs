@@ -20,7 +20,8 @@ use crate::{
 };
 
 use super::{
-    Event, Repository, Restriction, emit, existing, files, find, loss, next_cursor, open, refresh_terms, restriction, trash,
+    Event, Repository, Restriction, emit, existing, files, find, loss, next_cursor, open, refresh_terms, restriction, set_aside,
+    trash,
 };
 
 /// The maximum number of valid credentials of a repository.
@@ -192,7 +193,7 @@ pub(super) fn revoke(draft: &mut Draft<'_>, id: ArchiveId, is_revoked: impl Fn(&
 
 /// Revokes the credentials that can add objects, before a repository returns to an earlier state. A backup that continued would
 /// store an index for packs that are gone.
-pub(crate) fn end_backups(draft: &mut Draft<'_>, id: ArchiveId) {
+pub(super) fn end_backups(draft: &mut Draft<'_>, id: ArchiveId) {
     revoke(draft, id, |credential| credential.access.can_add());
 }
 
@@ -307,6 +308,13 @@ pub(super) fn recover_from_former_home(draft: &mut Draft<'_>, server: ServerId, 
 
 pub(crate) fn revoke_credentials(draft: &mut Draft<'_>, id: ArchiveId) {
     revoke(draft, id, |_| true);
+    set_aside::discard(draft, id, |_| true);
+}
+
+/// Revokes the credentials with a higher ID.
+pub(crate) fn revoke_after(draft: &mut Draft<'_>, id: ArchiveId, last_kept: u32) {
+    revoke(draft, id, |credential| credential.id > last_kept);
+    set_aside::discard(draft, id, |kept| kept > last_kept);
 }
 
 /// Revokes the credentials of a device in all destinations.

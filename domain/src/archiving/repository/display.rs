@@ -61,6 +61,14 @@ impl Event {
             }
             Self::CredentialsResumed { credentials, .. } => write!(f, "{} of {archive} resumed", listed(credentials)),
             Self::CredentialNeeded => write!(f, "the device of {archive} needs a new credential"),
+            Self::CredentialsSetAside { credentials } => {
+                let ids = Vec::from_iter(credentials.iter().map(|kept| kept.credential.id));
+                write!(f, "{} of {archive} set aside for a failback", listed(&ids))
+            }
+            Self::CredentialsReinstated { credentials } => {
+                let ids = Vec::from_iter(credentials.iter().map(|credential| credential.id));
+                write!(f, "{} of {archive} reinstated", listed(&ids))
+            }
             Self::FilesRecorded { credential, files } => {
                 let verb = if files.last_used_at.is_some() { "was used at" } else { "names" };
                 write!(f, "credential {credential} of {archive} {verb} {}", files.address)

@@ -116,7 +116,7 @@ pub(super) fn record_use(draft: &mut Draft<'_>, server: ServerId, used: &Use) {
         files.own_issuers.remove(0);
     }
     let is_recent = files.last_used_at.is_some_and(|at| now.since_ms(at) < USE_PRECISION_MS);
-    let is_awaited = repository.awaits_credential && credential.access.can_add();
+    let is_awaited = (repository.awaits_credential || repository.awaits_former_files) && credential.access.can_add();
     if known != Some(&files) || !is_recent || is_awaited {
         let id = archive.id;
         let event = Event::FilesRecorded { credential: credential.id, files: DeviceFiles { last_used_at: Some(now), ..files } };
@@ -135,7 +135,9 @@ fn with_secret(archive: &Archive, secret: Hash) -> Option<&Credential> {
 pub(crate) fn forget_cas(state: &mut State) {
     for id in archive::repositories(state).map(|archive| archive.id).collect::<Vec<_>>() {
         state.tables.change_archive(id, |archive| {
-            for files in archive.repository.iter_mut().flat_map(|repository| repository.files.values_mut()) {
+            let Some(repository) = &mut archive.repository else { return };
+            let set_aside = repository.set_aside.iter_mut().filter_map(|kept| kept.files.as_mut());
+            for files in repository.files.values_mut().chain(set_aside) {
                 files.ca = 0;
             }
         });

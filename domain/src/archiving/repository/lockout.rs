@@ -40,6 +40,8 @@ pub enum Cause<'s> {
     ArchiveLost,
     /// An operation has revoked the credentials that can write, and the device has not used a new one.
     NeedsCredential,
+    /// A failback has made the files from before the promotion valid again, and the device has not used them since.
+    NeedsFormerFiles,
     Suspended(Restriction),
     /// The URL names this address, whose server is gone.
     AddressLost(&'s Address),
@@ -59,6 +61,7 @@ pub enum Remedy {
     RedirectAddress,
     ReplaceCaFile,
     NewCredential,
+    UseFormerFiles,
 }
 
 impl Cause<'_> {
@@ -66,6 +69,7 @@ impl Cause<'_> {
         match self {
             Self::ArchiveLost => "archive_lost",
             Self::NeedsCredential => "needs_credential",
+            Self::NeedsFormerFiles => "needs_former_files",
             Self::Suspended(_) => "suspended",
             Self::AddressLost(_) | Self::AddressMaybeLost(_) => "address_lost",
             Self::CaRetired => "ca_retired",
@@ -77,6 +81,7 @@ impl Cause<'_> {
         match self {
             Self::ArchiveLost => Remedy::ReplaceArchive,
             Self::NeedsCredential => Remedy::NewCredential,
+            Self::NeedsFormerFiles => Remedy::UseFormerFiles,
             Self::Suspended(_) => Remedy::Resume,
             Self::AddressLost(_) | Self::AddressMaybeLost(_) => Remedy::RedirectAddress,
             Self::CaRetired | Self::OwnCertificate => Remedy::ReplaceCaFile,
@@ -98,6 +103,8 @@ pub fn of_archive<'s>(state: &'s State, archive: &'s Archive) -> Vec<Lockout<'s>
     let Some(repository) = archive.repository.as_deref().filter(|_| is_in_use(archive)) else { return lockouts };
     if repository.awaits_credential {
         lockouts.push(Lockout { archive, credential: None, cause: Cause::NeedsCredential });
+    } else if repository.awaits_former_files {
+        lockouts.push(Lockout { archive, credential: None, cause: Cause::NeedsFormerFiles });
     }
     for credential in &repository.credentials {
         // A credential that only restores may lie in a safe for years.
@@ -222,6 +229,7 @@ impl fmt::Display for Cause<'_> {
         match self {
             Self::ArchiveLost => f.write_str("the repository is lost"),
             Self::NeedsCredential => f.write_str("a new credential is needed"),
+            Self::NeedsFormerFiles => f.write_str("the files from before the promotion are needed again"),
             Self::Suspended(restriction) => write!(f, "the credential is {restriction}"),
             Self::AddressLost(address) => write!(f, "the URL names {address}, whose server is gone"),
             Self::AddressMaybeLost(address) => write!(f, "the URL may name {address}, whose server is gone"),
@@ -241,6 +249,7 @@ impl fmt::Display for Remedy {
             Self::RedirectAddress => "Let the address lead to another server of the destination, or issue new credentials.",
             Self::ReplaceCaFile => "Replace ca.crt on the devices, or issue new credentials.",
             Self::NewCredential => "Issue it with `bursar credential add`.",
+            Self::UseFormerFiles => "Back up with those files, or issue new ones with `bursar credential add`.",
         })
     }
 }

@@ -1,6 +1,6 @@
 //! What the trash of a repository and that of its [mirror](crate::mirror) take over from each other.
 
-use crate::{archive::Archive, mirror, nouns::ArchiveId, state::State, time::Timestamp};
+use crate::{archive::Archive, ids::RepositoryName, mirror, nouns::ArchiveId, state::State, time::Timestamp};
 
 use super::{Batch, Loss, Repository, find};
 
@@ -72,5 +72,24 @@ pub(crate) fn take_over(state: &mut State, id: ArchiveId, now: Timestamp) {
         if let Some(inherited) = inherited {
             (own.quota, own.trash.is_held, own.trash.accepted_until) = inherited;
         }
+    });
+}
+
+/// The reverse of [`take_over`]. Call it when the archive is a mirror again.
+pub(crate) fn hand_back(state: &mut State, id: ArchiveId, source: ArchiveId) {
+    rebuild_from(state, source, id);
+    let Some((row, own)) = find(state, id) else { return };
+    let name = RepositoryName::of_mirror(row.guid);
+    let own = own.clone();
+    change(state, source, |source| {
+        source.quota = own.quota;
+        source.trash.is_held |= own.trash.is_held;
+        source.trash.accepted_until = source.trash.accepted_until.max(own.trash.accepted_until);
+    });
+    change(state, id, |own| {
+        own.name = name;
+        own.quota = None;
+        own.trash.is_held = false;
+        own.awaits_credential = false;
     });
 }

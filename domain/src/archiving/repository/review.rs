@@ -54,10 +54,10 @@ fn due_horizon(state: &State, archive: &Archive, repository: &Repository, now: T
         let source = mirror::source_of(state, archive).and_then(|source| source.repository.as_deref());
         mirror::may_be_last_copy(state, archive) || source.is_some_and(|source| source.trash.is_held || source.rollback.is_some())
     };
-    repository
-        .trash
-        .due_horizon(now)
-        .filter(|_| archive.status.is_stored() && repository.rollback.is_none() && !is_needed_by_source())
+    let horizon = repository.trash.due_horizon(now)?;
+    let is_needed =
+        repository.rollback.is_some() || is_needed_by_source() || mirror::failback::running_from(state, archive).is_some();
+    (archive.status.is_stored() && !is_needed).then_some(horizon)
 }
 
 pub(super) fn update_overdue(draft: &mut Draft<'_>, id: ArchiveId, now: Timestamp, severity_max: Option<Severity>) {

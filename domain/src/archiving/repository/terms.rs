@@ -12,6 +12,7 @@ use crate::{
     hash::Hash,
     ids::RepositoryName,
     level::Level,
+    mirror::failback,
     nouns::{ArchiveId, ServerId},
     state::State,
     store_point::Quota,
@@ -126,7 +127,8 @@ impl Terms {
             issued: next_cursor(state),
             fence: archive.fence(state),
             accepts_backups: archive.status == Status::Active && !archive.is_mirror(),
-            refuses_deletions: unknown_copy::may_have_unmerged(state, archive),
+            refuses_deletions: unknown_copy::may_have_unmerged(state, archive)
+                || failback::running_from(state, archive).is_some(),
             credentials: repository.credentials.clone(),
             quota: repository.effective_quota(state, archive),
             reserve_percent: state.destinations().get(archive.destination).map_or(0, |row| row.free_space.critical_percent),

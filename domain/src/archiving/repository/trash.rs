@@ -18,7 +18,7 @@ use crate::{
     time::Timestamp,
 };
 
-use super::{DestinationSettings, Event, Repository, credentials, emit, existing, next_cursor};
+use super::{DestinationSettings, Event, Repository, credentials, emit, existing, next_cursor, set_aside};
 
 /// Deletions within this fraction of the delay expire together.
 const BATCHES_PER_DELAY: u64 = 30;
@@ -155,6 +155,7 @@ pub(super) fn roll_back(draft: &mut Draft<'_>, id: ArchiveId, to: Timestamp) -> 
     }
     let moving = archive.moving;
     credentials::end_backups(draft, id);
+    set_aside::discard_all(draft, id);
     credentials::await_credential(draft, id);
     let rollback = Rollback { to, requested: next_cursor(draft.state()) };
     emit(draft, id, Event::RollbackRequested { rollback });

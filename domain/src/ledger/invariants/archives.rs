@@ -53,7 +53,7 @@ pub(super) fn check(state: &State, found: &mut Vec<Violation>) {
 }
 
 /// The destination itself can have been removed after its store points were abandoned.
-fn of_archive(state: &State, archive: &Archive) -> Checks<10> {
+fn of_archive(state: &State, archive: &Archive) -> Checks<13> {
     let is_deactivated = state.devices().get(archive.device).map(|device| device.deactivated);
     let fits_device = match archive.status {
         Status::Creating => is_deactivated.is_some(),
@@ -65,6 +65,10 @@ fn of_archive(state: &State, archive: &Archive) -> Checks<10> {
     };
     let is_own_move = |id| state.moves().get(id).is_some_and(|row| row.archive == archive.id && row.stage.is_active());
     let is_lost = matches!(archive.status, Status::Lost { .. });
+    let source = archive.as_mirror.as_ref().and_then(|mirror| archive::with_guid(state, mirror.source));
+    let has_mirror_as_source = source.is_some_and(|source| source.is_mirror() && source.hands_back().is_none());
+    let failbacks = mirror::all_of(state, archive).filter(|row| row.hands_back().is_some()).count();
+    let is_behind = archive.as_mirror.as_ref().is_some_and(|mirror| mirror.behind_since.is_some());
     [
         (is_in(state, archive.home, archive.destination), "has its home outside its destination"),
         (archive.home.copy.guid == archive.guid, "has a copy of another archive as its home"),
@@ -73,7 +77,10 @@ fn of_archive(state: &State, archive: &Archive) -> Checks<10> {
         (archive.moving.is_none_or(is_own_move), "refers to a move that does not move it"),
         (!is_lost || store_point::is_retired(state, archive.home.store_point), "is lost, but its store point exists"),
         (state.cluster().is_some_and(|cluster| cluster.ticket_key.is_some()), "has no key for its tickets"),
-        (!mirror::source_of(state, archive).is_some_and(Archive::is_mirror), "is the mirror of a mirror"),
+        (!has_mirror_as_source || archive.status == Status::Deleting, "is the mirror of a mirror"),
+        (failbacks <= 1, "fails back from two mirrors"),
+        (archive.hands_back().is_none() || is_behind, "counts as in sync during its failback"),
+        (archive.hands_back() < Some(archive.fence(state)), "has a fence that its seal refuses"),
         (archive.link.as_ref().is_none_or(|issued| issued.link.own == archive.home), "has the link of another copy"),
         (archive.repair_until.is_none() || archive.damage.is_some(), "awaits a repair without damage"),
     ]

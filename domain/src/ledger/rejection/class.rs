@@ -103,6 +103,7 @@ impl Rejection {
         "code_refused",
         "second_factor_required",
         "repair_possible",
+        "cannot_fail_back",
     ];
 
     pub const fn code(&self) -> &'static str {
@@ -189,6 +190,7 @@ impl Rejection {
             Self::CodeRefused { .. } => "code_refused",
             Self::SecondFactorRequired => "second_factor_required",
             Self::RepairPossible { .. } => "repair_possible",
+            Self::CannotFailBack { .. } => "cannot_fail_back",
         }
     }
 
@@ -267,6 +269,7 @@ impl Rejection {
             | Self::IsMirror { .. }
             | Self::MirrorRemains { .. }
             | Self::CannotPromote { .. }
+            | Self::CannotFailBack { .. }
             | Self::OutsideTrash { .. }
             | Self::TrashDelay { .. }
             | Self::RepairPossible { .. }

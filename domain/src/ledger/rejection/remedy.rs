@@ -147,6 +147,7 @@ impl Rejection {
                 "Rebuild the home with `bursar archive promote`. To give up the backups, purge the mirror first."
             }
             Self::CannotPromote { obstacle, .. } => obstacle.remedy(),
+            Self::CannotFailBack { obstacle, .. } => obstacle.remedy(),
             Self::RollbackRunning { .. } => {
                 "Wait until its server has finished the rollback. `bursar archive show` has the state."
             }

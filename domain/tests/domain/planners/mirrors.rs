@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bursar_domain::{
-    Actor, ArchiveId, DestinationId, Event, State,
+    Actor, ArchiveGuid, ArchiveId, DestinationId, Event, State,
     archive::{Archive, Damage, Status},
     invariants,
     mirror::{self, Role, Scope},
@@ -36,11 +36,27 @@ fn idle_mirrors_need_no_commands() {
 
 #[test]
 fn random_histories_keep_the_rules_of_mirrors() {
+    check_histories(History::with_mirrors);
+}
+
+#[test]
+fn random_failbacks_keep_the_rules_of_mirrors() {
+    assert!(check_histories(History::with_failbacks).contains("archive.failed_back"));
+}
+
+/// Returns the kinds of their events.
+fn check_histories(history_of: fn(u64) -> History) -> BTreeSet<&'static str> {
+    let mut kinds = BTreeSet::new();
     for seed in 0..scaled(4, 60) {
-        let (mut history, mut ledger, mut proposals) = (History::with_mirrors(seed), Ledger::default(), Vec::new());
+        let mut failed_back = BTreeSet::new();
+        let (mut history, mut ledger, mut proposals) = (history_of(seed), Ledger::default(), Vec::new());
         for number in 1..=PROPOSALS {
             let (proposal, before) = (history.next(&ledger.state), ledger.state.clone());
             let events = ledger.put(&proposal).events;
+            kinds.extend(events.iter().map(Event::kind));
+            for row in ledger.state.archives().iter().filter(|row| mirror::failback::running_from(&ledger.state, row).is_some()) {
+                failed_back.insert(row.guid);
+            }
             let context = format!("seed {seed}, proposal {number}, {}", proposal.submission.command);
             if !events.is_empty() {
                 assert_eq!(invariants::violations(&ledger.state), [], "{context}");
@@ -53,10 +69,11 @@ fn random_histories_keep_the_rules_of_mirrors() {
                 let (state, proposals) = (ledger.state.clone(), proposals.clone());
                 let mut fleet = Fleet { now: state.time(), ledger: Ledger { state, journal: Vec::new() }, proposals };
                 fleet.settle();
-                assert_is_settled(&fleet, &context);
+                assert_is_settled(&fleet, &failed_back, &context);
             }
         }
     }
+    kinds
 }
 
 /// Without an operator, a mirror is deleted only together with its source, or while that is intact.
@@ -68,6 +85,7 @@ fn assert_keeps_last_copies(before: &State, after: &State, events: &[Event], con
             source.status.is_stored()
                 && source.damage.is_none()
                 && source.rebuilds_from().is_none()
+                && mirror::failback::running_from(after, source).is_none()
                 && store_point::is_readable(after, source.home.store_point)
         };
         let is_spare = mirror::source_of(after, deleted).is_some_and(|it| it.status == Status::Deleting || is_intact(it));
@@ -84,7 +102,7 @@ fn has_room(state: &State, target: DestinationId, bytes: u64) -> bool {
     })
 }
 
-fn assert_is_settled(fleet: &Fleet, context: &str) {
+fn assert_is_settled(fleet: &Fleet, failed_back: &BTreeSet<ArchiveGuid>, context: &str) {
     let state = fleet.state();
     assert_eq!(fleet.archive_plan(), [], "{context}");
     assert_eq!(invariants::violations(state), [], "{context}");
@@ -92,14 +110,20 @@ fn assert_is_settled(fleet: &Fleet, context: &str) {
         let (id, partner) = (row.id, mirror::partner(state, row));
         let pairing = row.link.as_ref().and_then(|issued| issued.link.pairing.as_ref());
         assert_eq!(pairing.map(|it| it.partner), partner.map(|it| it.home), "the link of {id}: {context}");
-        assert!(pairing.is_none_or(|it| (it.role == Role::Mirror) == row.is_mirror()), "the role of {id}: {context}");
+        assert!(
+            pairing.is_none_or(|it| matches!(it.role, Role::Mirror | Role::HandingBack { .. }) == row.is_mirror()),
+            "the role of {id}: {context}"
+        );
         if let Some(partner) = partner {
             assert_eq!(mirror::partner(state, partner).map(|it| it.id), Some(id), "{context}");
             assert_ne!(partner.destination, row.destination, "{id} is beside its other copy: {context}");
             assert!(!row.is_mirror() || row.status == Status::Active, "{id} expires while it follows: {context}");
         }
         let targets: Vec<_> = mirror::all_of(state, row).map(|it| it.destination).collect();
-        assert_eq!(targets.len(), BTreeSet::from_iter(&targets).len(), "{id} has two mirrors in one place: {context}");
+        // A failback leaves the mirror of the stale home beside the one that follows.
+        if !failed_back.contains(&row.guid) {
+            assert_eq!(targets.len(), BTreeSet::from_iter(&targets).len(), "{id} has two mirrors in one place: {context}");
+        }
         if let Some(target) = mirror::needs_mirror(state, row) {
             assert_ne!(row.damage, Some(Damage::Missing), "{context}");
             assert!(!has_room(state, target, row.size.bytes), "{id} has no mirror: {context}");

@@ -1,6 +1,7 @@
 //! The settings, placement, links, progress and expiry of mirrors.
 
 mod exposure;
+pub mod failbacks;
 pub mod promotions;
 
 use bursar_domain::{
@@ -267,7 +268,7 @@ rules! {
     fn lag_at_the_limit_raises_the_alert() {
         let mut fleet = a_mirrored_archive();
         let since = fleet.now;
-        let progress = |behind_since| Report::Progress(Progress { caught_up: None, behind_since, error: None });
+        let progress = |behind_since| Report::Progress(Progress { caught_up: None, behind_since, error: None, taken_back: None });
         when_copy_reports(&fleet, ARCHIVE, progress(Some(since))).then_kinds(&["archive.mirror_progressed"]);
         when_copy_reports(&fleet, MIRROR, progress(Some(since))).then([]);
         // The clock of the server is ahead.

@@ -68,6 +68,7 @@ fn every_event_and_rejection_has_a_case() {
         license_key::CASES,
         losses::CASES,
         mirrors::CASES,
+        mirrors::failbacks::CASES,
         mirrors::promotions::CASES,
         moves::CASES,
         node_profiles::CASES,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bursar_domain::{
-    archive::CopyId,
+    archive::{CopyId, Generation},
     mirror::{self, Role},
 };
 use bursar_macros::boxed;
@@ -24,7 +24,7 @@ const REPAIR_ATTEMPTS_MAX: usize = 10;
 pub(super) struct Needs {
     pub repair: bool,
     pub check: bool,
-    /// Or the rebuild.
+    /// Or the rebuild, or the failback.
     pub pass: bool,
 }
 
@@ -41,6 +41,8 @@ pub(super) enum Outcome {
     WindowClosed,
     /// The ledger has yet to end the rebuild.
     Rebuilt,
+    /// The ledger has yet to end the failback with this seal.
+    TakenBack(Generation),
 }
 
 pub(super) struct Round<'r> {
@@ -56,13 +58,19 @@ impl Round<'_> {
             mirrors.repair_and_report(copy).await;
         }
         match role {
-            Role::Mirror if needs.check => mirrors.announce(copy).await.map(|()| Outcome::Done),
+            Role::Mirror | Role::HandingBack { .. } if needs.check => mirrors.announce(copy).await.map(|()| Outcome::Done),
             Role::Rebuilding if needs.pass => {
                 self.store.create(copy).await?;
                 mirrors.take_back(copy).await?;
                 bursar_net::point!("mirror.rebuilt");
                 mirrors.0.host.report_mirror(copy, mirror::Report::Rebuilt);
                 Ok(Outcome::Rebuilt)
+            }
+            Role::TakingBack { seal } if needs.pass => {
+                // The device can have stored an object in the other copy after it has deleted it here.
+                self.store.record_removals(copy, false).await?;
+                mirrors.take_back(copy).await?;
+                Ok(Outcome::TakenBack(seal))
             }
             Role::Source if needs.check => {
                 let is_equal = matches!(mirrors.compare(copy).await?, Comparison::Equal { .. });
@@ -73,7 +81,9 @@ impl Round<'_> {
                 () = self.window_closed() => Ok(Outcome::WindowClosed),
                 outcome = self.pass() => outcome,
             },
-            Role::Source | Role::Rebuilding | Role::Mirror => Ok(Outcome::Done),
+            Role::Source | Role::Rebuilding | Role::Mirror | Role::TakingBack { .. } | Role::HandingBack { .. } => {
+                Ok(Outcome::Done)
+            }
         }
     }
 

@@ -188,7 +188,7 @@ impl Scheduler<'_> {
             changed_at: None,
             failures: 0,
             repairs: 0,
-            progress: Progress { caught_up: None, behind_since: None, error: None },
+            progress: Progress { caught_up: None, behind_since: None, error: None, taken_back: None },
         });
         if let Some(former) = activity.due {
             let due = former.min(now + delay(activity));
@@ -207,8 +207,8 @@ impl Scheduler<'_> {
         let activity = self.active.get_mut(&copy)?;
         let mut needs = activity.needs(has_damage);
         match pairing {
-            Some((Role::Rebuilding, _)) => (needs.check, needs.pass) = (false, true),
-            Some((Role::Mirror, _)) | None => needs.pass = false,
+            Some((Role::Rebuilding | Role::TakingBack { .. }, _)) => (needs.check, needs.pass) = (false, true),
+            Some((Role::Mirror | Role::HandingBack { .. }, _)) | None => needs.pass = false,
             Some((Role::Source, _)) => {}
         }
         if needs.pass && !needs.check && self.transfers >= TRANSFERS_MAX {
@@ -248,7 +248,8 @@ impl Scheduler<'_> {
         }
         let mut delay = match &outcome {
             Ok(outcome @ (Outcome::CaughtUp | Outcome::DeletionsDeferred)) => {
-                activity.progress = Progress { caught_up: Some(partner.copy), behind_since: activity.changed_at, error: None };
+                activity.progress =
+                    Progress { caught_up: Some(partner.copy), behind_since: activity.changed_at, error: None, taken_back: None };
                 activity.deferrals = if *outcome == Outcome::DeletionsDeferred { activity.deferrals + 1 } else { 0 };
                 if activity.deferrals > 0 && activity.changed_at.is_none() {
                     activity.delay().max(backoff(activity.deferrals, REPAIR_BACKOFF_MAX))
@@ -262,6 +263,10 @@ impl Scheduler<'_> {
             }
             Ok(Outcome::WindowClosed) => WINDOW_INTERVAL,
             Ok(Outcome::Rebuilt) => BACKOFF_MAX,
+            Ok(Outcome::TakenBack(seal)) => {
+                activity.progress = Progress { caught_up: None, behind_since: Some(now), error: None, taken_back: Some(*seal) };
+                BACKOFF_MAX
+            }
             Ok(Outcome::Done) => activity.delay(),
             Err(error) => {
                 debug!(%copy, %error, "round of a mirrored archive failed, retrying");
@@ -284,7 +289,10 @@ impl Scheduler<'_> {
         activity.due = Some(due);
         self.queue.insert((due, copy));
         // A restored ledger can lack the last report, and each epoch begins with a check.
-        if role != Role::Mirror && (activity.progress != before || (needs.check && outcome.is_ok() && role == Role::Source)) {
+        let must_repeat =
+            (needs.check && outcome.is_ok() && role == Role::Source) || matches!(outcome, Ok(Outcome::TakenBack(_)));
+        let is_mirror = matches!(role, Role::Mirror | Role::HandingBack { .. });
+        if !is_mirror && (activity.progress != before || must_repeat) {
             self.report(copy);
         }
     }

@@ -58,6 +58,7 @@ pub enum Check {
     NoAddressLost,
     DevicesTrustServers,
     DevicesHaveCredentials,
+    DevicesUseFormerFiles,
     /// The archive has no damaged objects, or their loss is accepted.
     NoDamagedObjects,
     /// The index of the repository names no lost pack.

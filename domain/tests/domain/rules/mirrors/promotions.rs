@@ -112,6 +112,7 @@ rules! {
             "archive.took_over",
             "archive.credential_needed",
             "archive.credentials_revoked",
+            "archive.credentials_set_aside",
             "archive.superseded",
             "archive.link_issued",
             "archive.terms_issued",

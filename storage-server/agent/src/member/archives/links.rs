@@ -19,7 +19,7 @@ pub(super) async fn run(archives: Arc<Archives>, id: ArchiveId, issued: Cursor) 
     // Otherwise the projection has changed again, and this task is about to be stopped.
     let Some(link) = task.filter(|link| link.issued == issued) else { return pending().await };
     let (copy, mut backoff) = (link.own.copy, Backoff::new(Job::Audit(link.own)));
-    while let Err(error) = archives.stores.links.store(Link::clone(&link)).await {
+    while let Err(error) = archives.mirrors.store_link(Link::clone(&link)).await {
         backoff.wait(&archives, &error).await;
     }
     if let Some(local) = archives.stores.get(link.own.store_point) {
