@@ -1,6 +1,7 @@
 //! Archives.
 
 mod credentials;
+mod failback;
 mod placing;
 mod promotion;
 mod reference;
@@ -11,7 +12,7 @@ use axum::extract::State;
 use bursar_domain::{self as domain, ArchiveId, DestinationId, DeviceId, Permission, archive::Archive, mirror, table::Table};
 use bursar_wire::{
     archives::{self, ArchiveIntegrity, PlaceArchive},
-    mirrors::ArchiveMirror,
+    mirrors::{ArchiveFailback, ArchiveMirror},
     objects::NamedObject,
     page::{Page, Warning},
     query::{ListQuery, ReadQuery},
@@ -66,6 +67,7 @@ impl Resource for Archive {
         Field::flag_in_state("home_unreadable", |archive, state| !archive.is_home_readable(state)),
         Field::flag("rebuilding", |archive| archive.rebuilds_from().is_some().to_string()),
         Field::flag_in_state("locked_out", |archive, state| !domain::repository::lockout::of_archive(state, archive).is_empty()),
+        Field::flag_in_state("awaits_failback", |archive, state| ArchiveFailback::of(state, archive).successor.is_some()),
     ];
 
     const OMITTED: Option<&'static str> = Some("is_mirror");
@@ -84,6 +86,7 @@ impl Resource for Archive {
             .merge(credentials::routes())
             .merge(repositories::routes())
             .merge(promotion::routes())
+            .merge(failback::routes())
     }
 
     fn table(state: &domain::State) -> &Table<Self> {
@@ -106,7 +109,8 @@ impl Resource for Archive {
 /// `state`
 /// (`creating`, `active`, `cold`, `expired`, `deleting` or `lost`), `damaged` and `moving` (`true` or `false`), `bytes`,
 /// `deletes_at` (for example `deletes_at~2031-05` for a month), `format` (`objects` or `restic`), `overdue`, `home_unreadable`,
-/// `rebuilding` and `locked_out` (`true` or `false`), and `mirror` (`none`, `copying`, `in_sync`, `behind` or `damaged`).
+/// `rebuilding`, `locked_out` and `awaits_failback` (`true` or `false`), and `mirror` (`none`, `copying`, `in_sync`, `behind` or
+/// `damaged`).
 /// Supported `sort` fields: `id`.
 ///
 /// Mirrors are listed only if the filter begins with a condition on `is_mirror`. Another condition can follow after a comma, as in

@@ -1,7 +1,11 @@
 //! The promotion of mirrors.
 
 use axum::http::{Method, StatusCode};
-use bursar_domain::{ServerId, archive::Damage, mirror, store_point};
+use bursar_domain::{
+    ServerId,
+    archive::{Damage, Report},
+    mirror, store_point,
+};
 use bursar_testing::{ADMINISTRATOR, submission};
 use serde_json::{Value, json};
 
@@ -119,4 +123,26 @@ async fn wrong_requests_are_refused() {
     let abroad = world.request(Method::POST, PATH).bearer(&operator).body(&json!({ "in_place": true })).send().await;
     abroad.refuses(403, "permission_missing");
     assert_eq!(world.read("archives/1").await["home"]["store_point"], 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn failback_has_a_preview_and_needs_both_destinations() {
+    const FAILBACK: &str = "/api/v1/archives/1/failback";
+    let (world, operator) = World::mirrored(true).await;
+    let request = |query: &str| world.request(Method::POST, &format!("{FAILBACK}{query}")).bearer(&world.token);
+    request("").send().await.refuses(409, "cannot_fail_back");
+    world.report_damage(1, Damage::Missing);
+    assert_eq!(world.post(PATH, &json!({ "in_place": true })).send().await.status, StatusCode::OK);
+    let home = world.home(1);
+    world.report_on_archives(home.server, Report::Integrity { copy: home.copy, damage: None });
+    assert_eq!(world.listed("archives?filter=awaits_failback=true").await, [1]);
+
+    world.request(Method::POST, FAILBACK).bearer(&operator).send().await.refuses(403, "permission_missing");
+    let warnings = world.warnings(request("?dry_run=true")).await;
+    assert_eq!(codes(&warnings), ["new_home", "credentials_reinstated", "devices_locked_out"]);
+    assert_eq!(world.read("archives/1/failback").await, json!({ "successor": MIRROR, "running": false }));
+
+    assert_eq!(request("").send().await.json()["mirror"]["state"], "behind");
+    assert_eq!(world.read("archives/1/failback").await, json!({ "successor": MIRROR, "running": true }));
+    assert_eq!(world.listed("archives").await, [1]);
 }

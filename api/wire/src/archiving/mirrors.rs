@@ -1,5 +1,6 @@
 //! Mirrors: the second copies of archives, in another destination.
 
+mod failback;
 mod promotion;
 mod settings;
 
@@ -20,6 +21,7 @@ use crate::{
     times::rfc3339,
 };
 
+pub use failback::{ArchiveFailback, fail_back};
 pub use promotion::{Promote, PromotionPlan, promote};
 pub use settings::{MirrorSettings, SetMirror, set_mirror};
 
