@@ -179,6 +179,12 @@ def lose_disk(fleet, store_point):
     fleet.wait_for_state(f"store-points/{store_point}", "offline")
 
 
+def return_disk(fleet, store_point):
+    disk = pathlib.Path(fleet.get(f"store-points/{store_point}")["path"])
+    disk.with_suffix(".unmounted").rename(disk)
+    fleet.wait_for_state(f"store-points/{store_point}", "online")
+
+
 def delete_all_backups(fleet, device):
     """Stores a snapshot in the repository of a device and deletes it, which holds the trash."""
     issued = fleet.post(f"devices/{device}/credentials", destination=MAIN)

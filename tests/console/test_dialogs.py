@@ -391,6 +391,10 @@ def mirror_cases(fleet):
         contents.lose_disk(fleet, store_point)
     yield Case(f"promote-archive?id={archives[0]['id']}", {"store_point": spare}, **issued)
     yield Case(f"promote-archive?id={archives[1]['id']}", {"in_place": True}, **issued)
+    contents.return_disk(fleet, archives[1]["home"]["store_point"])
+    wait_for("the return of the home", lambda: not fleet.get(f"archives/{archives[1]['id']}")["superseded"])
+    contents.wait_for_mirror(fleet, archives[1]["id"])
+    yield Case(f"fail-back-archive?id={archives[1]['id']}", random=[*issued["random"], "seal"])
     yield Case(f"stop-mirroring?id={MAIN}")
 
 

@@ -61,6 +61,7 @@ const COMMANDS_WITHOUT_PAGE: Exceptions = &[
         "these repeat `archive promote` for each archive of the console's list “Home unreadable”",
         &["store-point promote", "server promote", "destination promote"],
     ),
+    ("it repeats `archive failback` for each archive of the console's list “Awaits failback”", &["destination failback"]),
     ("these assemble a file from many requests, and change nothing", &["event export", "upgrade report"]),
     (LICENSE_KEY, &["cluster replace-license-key"]),
 ];

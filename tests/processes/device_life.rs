@@ -58,6 +58,7 @@ const OTHER_COMMANDS: &[(&str, &[&str])] = &[
             "store-point edit",
         ],
     ),
+    ("`mirrors_failback` checks the files of a device after them", &["archive failback", "destination failback"]),
     ("they remove only what is empty", &["destination remove", "store-point remove"]),
     (
         "a procedure here has the same effect, through the API or for a whole store point",

@@ -43,6 +43,7 @@ mod limits;
 mod long_history;
 mod many_servers;
 mod mirrors;
+mod mirrors_failback;
 mod mirrors_measured;
 mod mirrors_promotion;
 mod mirrors_repair;

@@ -37,7 +37,7 @@ const ARCHIVE_KINDS: &[Situation] = &[Situation::Objects, Situation::Restic, Sit
 /// The alerts that only a restic repository can raise.
 const OF_REPOSITORIES: &[Kind] =
     &[Kind::DeviceBackupOverdue, Kind::ArchiveQuota, Kind::MassDeletion, Kind::DevicesLockedOut, Kind::SnapshotsVanished];
-const OF_MIRRORS: &[Kind] = &[Kind::MirrorBehind, Kind::PromotionNeeded];
+const OF_MIRRORS: &[Kind] = &[Kind::MirrorBehind, Kind::PromotionNeeded, Kind::FailbackNeeded];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_of_all_remedies_run_for_objects() {

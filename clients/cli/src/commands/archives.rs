@@ -3,12 +3,14 @@
 mod connection;
 mod copies;
 mod export;
+pub(super) mod failback;
 mod get;
 pub(super) mod lookup;
 mod loss;
 mod objects;
 pub(super) mod promotion;
 mod put;
+mod refusals;
 pub(super) mod repositories;
 mod rollback;
 mod tickets;
@@ -40,6 +42,7 @@ use crate::{
 use connection::ArchiveAccess;
 use copies::{Adopt, Copies};
 use export::Export;
+use failback::FailBackArchive;
 use get::Get;
 use lookup::{ArchiveReference, mirror_filter};
 use loss::AcceptLoss;
@@ -110,6 +113,8 @@ pub enum ArchiveCommand {
     Adopt(Adopt),
     /// Replace the lost home of an archive with its mirror
     Promote(PromoteArchive),
+    /// Return an archive to its former home after a promotion in place, with all backups
+    Failback(FailBackArchive),
     /// Permanently delete an archive that is cold, expired, missing or lost
     Purge {
         #[command(flatten)]
@@ -164,6 +169,7 @@ impl ArchiveCommand {
             Self::AcceptLoss(accept) => accept.run(session).await,
             Self::Copies(copies) => copies.run(session).await,
             Self::Promote(promote) => promote.run(session).await,
+            Self::Failback(failback) => failback.run(session).await,
             Self::Adopt(adopt) => adopt.run(session).await,
             Self::Ticket(save) => save.run(session).await,
             Self::Move { archive, target_store_point, wait, options } => {

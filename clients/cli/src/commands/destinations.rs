@@ -13,7 +13,7 @@ use bursar_wire::{
 use clap::{Args, Subcommand};
 
 use super::{
-    archives::{promotion::PromoteAll, views::totals},
+    archives::{failback::FailBackAll, promotion::PromoteAll, views::totals},
     on_or_off, parse_in_range, stamped, switch_parser,
 };
 use crate::{
@@ -78,6 +78,8 @@ pub enum DestinationCommand {
         #[command(flatten)]
         options: PromoteAll,
     },
+    /// Return the archives of a destination to it after a promotion in place, with all backups
+    Failback(FailBackAll),
     /// Balance the archives of a destination across its store points, and show the progress until nothing more can move
     Balance(Balance),
     /// Show or change how long a destination keeps the archives of deactivated devices and the copies of moves
@@ -209,6 +211,7 @@ impl DestinationCommand {
                 let destination: Destination = session.find(&destination).await?;
                 options.run(session, &destination).await
             }
+            Self::Failback(failback) => failback.run(session).await,
             Self::Balance(balance) => balance.run(session).await,
             Self::ArchivePolicy(policy) => policy.run(session).await,
             Self::Restic(settings) => settings.run(session).await,

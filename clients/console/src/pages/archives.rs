@@ -6,6 +6,7 @@ use bursar_domain::Permission;
 use bursar_wire::{
     archives::{Archive, ArchiveAmount, ArchiveIntegrity, ArchiveLocation, ArchiveState, ArchiveTotals},
     devices::Device,
+    mirrors::ArchiveFailback,
     sizes,
 };
 
@@ -36,6 +37,7 @@ pub(super) const AREA: Area = Area {
             .covers(&[
                 ("read_archive", "archive show"),
                 ("read_archive_integrity", "archive show"),
+                ("read_archive_failback", "archive failback"),
                 ("list_credentials", "credential list"),
             ]),
     ],
@@ -53,6 +55,7 @@ const VIEWS: &[(&str, &str)] = &[
     ("Moving", "moving=true"),
     ("Lost", "state=lost"),
     ("Home unreadable", "home_unreadable=true"),
+    ("Awaits failback", "awaits_failback=true"),
     ("Mirror behind", "mirror=behind"),
     ("Mirrors", MIRRORS),
 ];
@@ -107,6 +110,7 @@ fn table(archives: &[Archive], controls: Controls, owner: (&str, fn(&Archive) ->
 async fn show(context: &Context) -> Result<Page> {
     let archive = read(context).await?;
     let id = archive.id;
+    let failback: ArchiveFailback = context.read(format!("archives/{id}/failback")).await?;
     let is_stored = matches!(archive.state, ArchiveState::Active | ArchiveState::Cold | ArchiveState::Expired);
     let damage = archive.damage.as_ref().map(|damage| with_reason("The archive is damaged", &damage.detail));
     let moving =
@@ -115,6 +119,7 @@ async fn show(context: &Context) -> Result<Page> {
         .notice(Tone::Bad, damage)
         .notice(Tone::Busy, moving)
         .notice(Tone::Warning, promotion_notice(&archive))
+        .notice(Tone::Warning, failback_notice(&failback))
         .notice(Tone::Bad, archive.job_error.as_ref().map(|error| with_reason("The server keeps failing", error)))
         .facts(facts(context, &archive).await?);
     let is_last_copy = is_last_copy(context, &archive).await;
@@ -122,6 +127,7 @@ async fn show(context: &Context) -> Result<Page> {
     Ok(Page::new(with_capital(&described(&archive)))
         .state(state(&archive))
         .button_if(is_last_copy || (has_mirror && archive.home_unreadable), mirrors::PROMOTE.on(id))
+        .button_if(failback.successor.is_some() && !failback.running && !archive.home_unreadable, mirrors::FAIL_BACK.on(id))
         .button_if(is_stored && archive.moving.is_none(), MOVE.on(id))
         .button_if(can_purge(&archive) || is_last_copy, PURGE.on(id))
         .button_if(can_purge(&archive) && archive.repository.is_some(), repositories::PURGE_WITHOUT_DELAY.on(id))
@@ -132,11 +138,17 @@ async fn show(context: &Context) -> Result<Page> {
         .optional_section(moves::of_archive(context, id).await?))
 }
 
+fn failback_notice(failback: &ArchiveFailback) -> Option<Cell> {
+    let successor = failback.successor?;
+    let text = if failback.running { "The home is taking back the backups of" } else { "The backups since the promotion are in" };
+    Some(Cell::text(text).and(Cell::object("archive", successor, title(successor))))
+}
+
 fn promotion_notice(archive: &Archive) -> Option<&'static str> {
     let notices = [
         (archive.awaits_promotion, "Only the mirror has the backups. The device cannot back up until it is promoted."),
         (archive.rebuilding, "The home is being rebuilt from the mirror. The archive serves no client meanwhile."),
-        (archive.superseded, "Its mirror has taken over. If this home returns, it is kept as an archive of its own."),
+        (archive.superseded, "Its mirror has taken over. If this home returns, a failback joins the two archives."),
     ];
     notices.into_iter().find_map(|(applies, text)| applies.then_some(text))
 }

@@ -10,8 +10,8 @@ use bursar_wire::{
     sizes,
 };
 
-pub(super) use dialogs::PROMOTE;
 use dialogs::{EDIT, STOP};
+pub(super) use dialogs::{FAIL_BACK, PROMOTE};
 
 use super::{archives, storage::with_reason};
 use crate::{
@@ -19,7 +19,7 @@ use crate::{
     view::{Cell, Facts, Section, Tone, with_capital},
 };
 
-pub(super) const AREA: Area = Area { routes: &[], actions: &[&EDIT, &STOP, &PROMOTE] };
+pub(super) const AREA: Area = Area { routes: &[], actions: &[&EDIT, &STOP, &PROMOTE, &FAIL_BACK] };
 
 /// The state of the mirror of an archive, or the source of a mirror.
 pub(super) fn state(archive: &Archive) -> Cell {

@@ -1,7 +1,11 @@
 //! Finds an archive by its GUID, its ID or its device.
 
 use bursar_domain::ArchiveGuid;
-use bursar_wire::{archives::Archive, destinations::Destination, devices::Device};
+use bursar_wire::{
+    archives::{Archive, ArchiveState},
+    destinations::Destination,
+    devices::Device,
+};
 use clap::Args;
 
 use crate::{
@@ -24,7 +28,9 @@ pub struct ArchiveReference {
 impl ArchiveReference {
     pub(crate) async fn find(&self, session: &Session<'_>, version: &VersionOptions) -> Result<Archive, Failure> {
         self.find_by(session, version, |archive| {
-            (!archive.superseded && !archive.is_removed(), archive.awaits_promotion, !archive.is_removed())
+            // After a failback, a former mirror expires beside the one that follows.
+            let is_former_mirror = archive.mirror_of.is_some() && archive.state == ArchiveState::Expired;
+            (!archive.superseded && !archive.is_removed(), archive.awaits_promotion, !archive.is_removed(), !is_former_mirror)
         })
         .await
     }

@@ -1,4 +1,4 @@
-//! Changes to the mirroring of a destination, and the promotion of a mirror.
+//! Changes to the mirroring of a destination, the promotion of a mirror, and the failback.
 
 use bursar_domain::{DestinationId, Permission, mirror::Settings};
 use bursar_wire::{archives::Archive, destinations::Destination};
@@ -23,6 +23,10 @@ pub(in crate::pages) const PROMOTE: Action =
     Action::new("promote-archive", "Promote mirror", |context| Box::pin(promote(context)))
         .needs(Permission::ArchivePurge)
         .covers(&[("promote_archive", "archive promote")]);
+pub(in crate::pages) const FAIL_BACK: Action =
+    Action::new("fail-back-archive", "Fail back", |context| Box::pin(fail_back(context)))
+        .needs(Permission::ArchivePurge)
+        .covers(&[("fail_back_archive", "archive failback")]);
 
 const WINDOW: &str = "/window";
 
@@ -103,4 +107,15 @@ async fn promote(context: &Context) -> Result<Dialog> {
         .initial(is_site_lost)
         .arguments(|value, command| command.words((*value == true).then_some("--in-place")));
     Ok(dialog.fields([target, in_place]))
+}
+
+async fn fail_back(context: &Context) -> Result<Dialog> {
+    let archive = archives::read(context).await?;
+    let id = archive.id;
+    let title = format!("Fail back {}", archives::described(&archive));
+    Ok(Dialog::new(title, Method::POST, format!("archives/{id}/failback"), format!("{}/{id}", archives::LIST))
+        .description("The archive that has taken over becomes the mirror again, and this home takes all backups that it lacks.")
+        .submit("Fail back")
+        .argument(id)
+        .destructive())
 }

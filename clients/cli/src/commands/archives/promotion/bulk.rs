@@ -10,16 +10,16 @@ use bursar_wire::{
     wording::counted,
 };
 use clap::Args;
-use serde::Serialize;
 use serde_json::json;
 
 use super::{HELP, PromotionOptions, as_planned, has_lost_home, next_steps, path, send, wait};
 use crate::{
     commands::archives::{
         lookup::matching,
+        refusals::{Refusal, outcome},
         views::{name_or_id, short_location},
     },
-    failure::{Exit, Failure},
+    failure::Failure,
     object::ApiObject,
     options::VersionOptions,
     output,
@@ -38,25 +38,6 @@ pub struct PromoteAll {
     /// Dry run: show what each device would lose, change nothing
     #[arg(long)]
     dry_run: bool,
-}
-
-/// An archive that was not promoted.
-#[derive(Serialize)]
-struct Refusal {
-    archive: u64,
-    detail: String,
-}
-
-impl Refusal {
-    /// Fails unless the failure concerns only this archive.
-    fn of(archive: &Archive, failure: Failure) -> Result<Self, Failure> {
-        match failure.exit {
-            Exit::Conflict | Exit::Usage | Exit::NotFound | Exit::Failed | Exit::Authentication => {
-                Ok(Self { archive: archive.id, detail: format!("{}: {failure}", archive.described()) })
-            }
-            _ => Err(failure),
-        }
-    }
 }
 
 impl PromoteAll {
@@ -159,13 +140,4 @@ fn plan_text(plans: &[&PromotionPlan], request: Promote) -> String {
         lines.push("The credentials that can write are revoked, so that running backups end.".to_owned());
     }
     lines.join("\n")
-}
-
-fn outcome(refusals: Vec<Refusal>, what: &str, next: String) -> Result<(), Failure> {
-    if refusals.is_empty() {
-        return Ok(());
-    }
-    let message = format!("{} {what}.", counted(refusals.len() as u64, "archive"));
-    let details = refusals.into_iter().map(|refusal| refusal.detail).collect();
-    Err(Failure { details, ..Failure::new(Exit::Failed, message, next) })
 }
