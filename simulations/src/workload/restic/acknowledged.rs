@@ -8,7 +8,7 @@ use bursar_domain::{ArchiveId, Timestamp};
 use bursar_protocol::{ObjectKey, ObjectKind};
 use bytes::Bytes;
 
-use crate::workload::DESTINATION;
+use crate::workload::{DESTINATION, OFFSITE};
 
 #[derive(Debug)]
 pub struct Repository {
@@ -18,6 +18,8 @@ pub struct Repository {
     pub(crate) quota_bytes: Option<u64>,
     /// `None` from the request for a rollback until its end.
     pub(super) credential: Option<Credential>,
+    /// The one from before a promotion in place.
+    former_credential: Option<Credential>,
     /// The time to which each rollback returns, or the end of time for a refused one. Its length is the present era.
     pub rollbacks: Vec<Timestamp>,
     /// All that a client has begun to upload.
@@ -76,6 +78,7 @@ impl Repository {
             destination: DESTINATION,
             quota_bytes: None,
             credential: Some(credential),
+            former_credential: None,
             rollbacks: Vec::new(),
             objects: BTreeMap::new(),
             stored: BTreeSet::new(),
@@ -86,6 +89,19 @@ impl Repository {
             is_scattered: false,
             violation: None,
         }
+    }
+
+    /// The clients keep their files for the former home.
+    pub(crate) fn use_mirror(&mut self, mirror: ArchiveId) {
+        self.archive = mirror;
+        self.destination = OFFSITE;
+        self.former_credential.clone_from(&self.credential);
+    }
+
+    pub(crate) fn use_former_home(&mut self, archive: ArchiveId) {
+        self.archive = archive;
+        self.destination = DESTINATION;
+        self.credential = self.former_credential.take();
     }
 
     pub const fn is_rolling_back(&self) -> bool {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
-use bursar_domain::archive::{self, Archive};
+use bursar_domain::archive::{self, Archive, Status};
 use bursar_domain::store_point::StorePoint;
 use bursar_domain::{ArchiveId, DestinationId, Level, mirror, server};
 use bursar_net::Volumes;
@@ -29,7 +29,7 @@ use crate::plan::{Action, Fault, FaultKind, Operation, Side};
 use crate::system::production::archives::FINISHED_WITHIN;
 use crate::system::production::{CONVERGENCE, carry_out};
 use crate::workload::restic::REPOSITORIES;
-use crate::workload::{DESTINATION, OFFSITE, OperationOutcome};
+use crate::workload::{DESTINATION, OperationOutcome};
 
 /// The clients repeat this much of their work in the plan.
 const WORK: Duration = Duration::from_secs(8);
@@ -139,7 +139,7 @@ impl Operator<'_> {
         Ok((pulled, lost))
     }
 
-    /// The mirrors serve restores, and then take over. The former homes return, and stay archives of their own.
+    /// The mirrors serve restores, and then take over. The former homes return, and from level 7 on the operator fails back.
     pub(super) async fn lose_site(&self) -> Attempt {
         let state = self.state();
         let servers = || self.fleet.planned_servers(&state).filter(|row| row.destination == DestinationId(DESTINATION));
@@ -162,6 +162,38 @@ impl Operator<'_> {
         self.system.special_worker(self.simulation, REPOSITORY_OPERATOR).lock().await.bring_devices_back().await;
         self.let_clients_work().await;
         hosts.iter().for_each(|host| host.power_on());
+        self.until_caught_up().await?;
+        if self.state().level() >= Level::SEVENTH {
+            self.fail_back(Vec::from_iter(lost.into_iter().filter(|it| it.source.status == Status::Active))).await?;
+        }
+        Ok(())
+    }
+
+    /// Each former home gets all that its successor has, and the clients return to the files that they had before the promotion.
+    async fn fail_back(&self, returned: Vec<Remainder>) -> Attempt {
+        let Some(first) = returned.first() else { return Ok(()) };
+        self.until_alert("failback_needed").await?;
+        self.refused(self.act(&format!("archives/{}/failback", first.mirror.0)).await, &["cannot_fail_back"])?;
+        // Objects come back that only one side has deleted.
+        self.expect_loss(Side::Source);
+        for Remainder { source, mirror, .. } in &returned {
+            let state = self.state();
+            let files = lasting_files(&state, self.fleet, state.archives().get(*mirror).ok_or("a successor is gone")?);
+            self.act(&format!("archives/{}/failback", source.id.0)).await?;
+            let has_ended = async || {
+                self.system.unblock_mirrors(self.simulation).await;
+                let state = self.state();
+                let as_mirror = state.archives().get(*mirror).and_then(|row| row.as_mirror.as_deref());
+                Ok(as_mirror.is_some_and(|it| it.hands_back.is_none()))
+            };
+            self.until_within(FINISHED_WITHIN, &format!("{} has failed back", source.id), has_ended).await?;
+            self.check_files(source.id, &files)?;
+            if let Some(number) = self.repository_of(*mirror) {
+                self.system.workload().backups().repositories[number].use_former_home(source.id);
+            }
+        }
+        self.renew_credentials(&returned).await?;
+        self.let_clients_work().await;
         self.until_caught_up().await
     }
 
@@ -171,10 +203,7 @@ impl Operator<'_> {
         let rollback = json!({ "to": rfc3339(self.simulation.now()) });
         self.refused(self.post(&format!("archives/{}/rollback", remainder.mirror.0), rollback).await, &["is_mirror"])?;
         self.accept_loss_of_snapshots(remainder);
-        {
-            let repository = &mut self.system.workload().backups().repositories[number];
-            (repository.archive, repository.destination) = (remainder.mirror, OFFSITE);
-        }
+        self.system.workload().backups().repositories[number].use_mirror(remainder.mirror);
         let operator = self.system.special_worker(self.simulation, REPOSITORY_OPERATOR);
         operator.lock().await.replace_credential(number, Some(CredentialAccess::Restore)).await;
         let is_checked = async || Ok(self.run_restic(number, Action::CheckRepository).await == OperationOutcome::Done);
