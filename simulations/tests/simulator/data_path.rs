@@ -188,3 +188,9 @@ fn merge_takes_the_trash_of_a_copy_without_a_history() {
     let mirrored = [Step::BeforeUpgrade, PUT, DELETE, Step::Sync];
     check("merge", History::of(mirrored.into_iter().chain([Step::Promote, Step::Promote, Step::MergeFormerHome])));
 }
+
+#[test]
+fn merge_hides_objects_if_the_home_can_repair_what_is_lost() {
+    let uploaded_again = [PUT, Step::SaveDisk(Side::Home), Step::Sync, DELETE, PUT];
+    check("merge", History::of(uploaded_again.into_iter().chain([Step::RevertDisk, Step::Promote, Step::MergeFormerHome])));
+}

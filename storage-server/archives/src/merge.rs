@@ -23,7 +23,7 @@ use crate::{
     leftover::fetch,
     state::{Entry, Stored},
     store::{Author, Limits},
-    sync::Replica,
+    sync::{PeerRole, Replica},
 };
 
 /// Seals the leftover, and has the home take over its objects. It can be repeated.
@@ -54,7 +54,7 @@ pub(crate) async fn take_over(pair: Pair, terms: MergeTerms, leftover: Source, h
     if own.is_some() || other.is_some() {
         let store = home.clone();
         let guard = Arc::new(move || store.check_seal(copy, terms.fence));
-        let replica = Replica { guard, takes_locks: true, ..Replica::begin(home, copy, limits).await };
+        let replica = Replica { guard, peer_role: PeerRole::FormerHome, ..Replica::begin(home, copy, limits).await };
         return Ok(replica.take_from(&mut leftover.peer, other, terms.fence).await?);
     }
     let (own, offered) = (home.list(copy).await?, leftover.list_leftover().await?);

@@ -152,6 +152,12 @@ impl State {
         self.history().map(|history| history.horizon).unwrap_or_default()
     }
 
+    /// Whether a horizon is the time of a clock that was ahead, from before its correction. A restored ledger or the terms of a former
+    /// home can bring it back. It lies after all later deletions, so nothing may expire by it.
+    pub(crate) fn is_uncorrected(&self, horizon: Timestamp, now: Timestamp) -> bool {
+        now < horizon && Some(horizon) <= self.history().and_then(History::corrected_until)
+    }
+
     pub(crate) fn has_given_up(&self, file: Stored) -> bool {
         self.history().is_some_and(|history| history.given_up.contains(&file.upload()))
     }

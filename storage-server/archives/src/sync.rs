@@ -59,6 +59,19 @@ pub(crate) enum Mode {
     Join,
 }
 
+/// What the peer is to the own copy.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PeerRole {
+    /// It keeps its clients, and so its locks.
+    Partner,
+    /// In the last pass of a move. Its clients continue here, with their locks.
+    SealedSource,
+    /// In a merge. Its clients can continue here, too.
+    FormerHome,
+    /// In a failback. It had the device meanwhile, so a rollback of the stale own copy must not hide its backups.
+    Successor,
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Done,
@@ -116,8 +129,7 @@ pub(crate) struct Replica<'r> {
     pub(crate) copy: CopyId,
     pub(crate) limits: Limits,
     pub(crate) retention: Retention,
-    /// Whether it also takes the locks of the peer, because their clients continue here.
-    pub(crate) takes_locks: bool,
+    pub(crate) peer_role: PeerRole,
     /// Runs with the lock of the copy, before each change.
     pub(crate) guard: Guard,
     /// Runs after each write.
@@ -200,7 +212,7 @@ impl Replica<'_> {
             copy,
             limits,
             retention: Retention::default(),
-            takes_locks: false,
+            peer_role: PeerRole::Partner,
             guard: Arc::new(|| Ok(())),
             progress: &|| {},
             transfer: Arc::new(store.begin_transfer(copy).await),
@@ -233,7 +245,7 @@ impl Replica<'_> {
         let is_included = self.change(move |copy| Ok(copy.state().includes(head))).await?;
         if is_included && self.has_all_of(peer, head).await? {
             // A prune that has listed the snapshots of a former home can continue here.
-            if self.takes_locks {
+            if self.peer_role == PeerRole::FormerHome {
                 self.store.note_merge(self.copy, fence).await?;
             }
             return Ok(());
@@ -251,16 +263,15 @@ impl Replica<'_> {
     /// For a peer whose head is included. If that is unknown, only the objects can tell whether it is an ancestor. And a client that
     /// holds a lock in a former home relies on all objects there.
     async fn has_all_of(&self, peer: &mut Peer, head: Head) -> Result<bool, SyncError> {
-        if head != Head::UNKNOWN && !self.takes_locks {
+        let is_merge = self.peer_role == PeerRole::FormerHome;
+        if head != Head::UNKNOWN && !is_merge {
             return Ok(true);
         }
         let offer = self.offer(peer, true).await?;
-        let takes_locks = self.takes_locks;
         let compare = move |copy: &mut LockedCopy<'_>| {
             let own = copy.state();
             let retention = Retention::of_merge(own, &offer.state);
-            let lacks_lock =
-                takes_locks && retention.live_locks(&offer.state).any(|lock| own.catalogue().get(lock.file).is_none());
+            let lacks_lock = is_merge && retention.live_locks(&offer.state).any(|lock| own.catalogue().get(lock.file).is_none());
             Ok(!lacks_lock && (head != Head::UNKNOWN || plan::knows_all_objects(own, &offer.state)))
         };
         Ok(self.store.in_copy(self.copy, compare).await?)
@@ -282,17 +293,17 @@ impl Replica<'_> {
         }
         let offer = self.verify_given_up(offer).await?;
         let retention = self.retention;
-        let takes_locks = self.takes_locks;
+        let peer_role = self.peer_role;
         let plan = move |copy: &mut LockedCopy<'_>| {
             let own = copy.state();
             let mut baseline = Baseline { mode, head, last_rollback: last_rollback(own), has_other_changes: false };
             baseline.check(own)?;
             baseline = Baseline { head: own.head(), has_other_changes: false, ..baseline };
-            let is_merge = takes_locks && mode != Mode::Replace;
+            let is_merge = peer_role == PeerRole::FormerHome;
             let mut retention = if is_merge { Retention::of_merge(own, &offer.state) } else { retention };
             retention.last_deletion = own.catalogue().expiry_floor(retention.last_deletion);
             let is_locked = retention.is_locked(own);
-            let planner = Planner { own, damaged: &copy.damaged_names(), offer: &offer, mode, retention, takes_locks, is_locked };
+            let planner = Planner { own, damaged: &copy.damaged_names(), offer: &offer, mode, retention, peer_role, is_locked };
             Ok(planner.plan()?.map(|plan| PlannedPass { plan, baseline, retention, summary, is_whole }))
         };
         Ok(self.change(plan).await?)
@@ -420,7 +431,13 @@ fn finish(copy: &mut LockedCopy<'_>, plan: Plan, mut baseline: Baseline, retenti
         }
         // While both copies lack an object, the packs that the peer has deleted may have the only intact copy of its data.
         let mut damaged = copy.damaged_names().into_iter().filter_map(|name| copy.catalogue().named(&name));
-        let lacks_objects = damaged.any(|object| object.is_visible(None) && damaged_at_peer.contains(&object.file.upload()));
+        let has_intact_twin = |object: Object<'_>| {
+            copy.catalogue()
+                .with_key(object.key())
+                .any(|twin| twin.is_shared() && twin.entry == object.entry && !copy.is_damaged(&twin.name()))
+        };
+        let lacks_objects =
+            damaged.any(|it| it.is_visible(None) && damaged_at_peer.contains(&it.file.upload()) && !has_intact_twin(it));
         if is_locked || retention.defers_deletions || (lacks_objects && baseline.mode != Mode::Join) {
             return Ok(Outcome::Deferred);
         }

@@ -12,7 +12,7 @@ use crate::{
     ArchiveStore,
     layout::PART,
     store::{Limits, measure},
-    sync::{Mode, Replica, SyncError},
+    sync::{Mode, PeerRole, Replica, SyncError},
 };
 
 impl From<SyncError> for CopyError {
@@ -60,7 +60,7 @@ pub(super) async fn copy(
         .await?;
     source.seal().await?;
     crate::points::source_sealed();
-    replica.takes_locks = true;
+    replica.peer_role = PeerRole::SealedSource;
     replica.sync(&mut source.peer, Mode::Replace).await?;
     repair(&replica, &mut source, on_damage).await?;
     target.complete_incoming(copy, replica.store).await?;

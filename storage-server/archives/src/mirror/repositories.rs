@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use bursar_domain::Timestamp;
+use bursar_domain::{Timestamp, mirror::Role};
 use bursar_protocol::Comparison;
 use tracing::info;
 
@@ -12,7 +12,7 @@ use crate::{
     ClientError,
     state::Head,
     store::Limits,
-    sync::{Mode, Outcome, Peer, Replica, Retention, Summary},
+    sync::{Mode, Outcome, Peer, PeerRole, Replica, Retention, Summary},
 };
 
 const EQUAL: Comparison = Comparison::Equal { removals_until: None };
@@ -92,7 +92,9 @@ impl Linked {
         let limits = Limits::of_transfer(self.hosted.quota, self.pairing.reserve_percent);
         let guard = Arc::new(move || own.check_may_write());
         let replica = Replica::begin(self.store(), self.copy(), limits).await;
-        Replica { guard, retention: self.retention(), ..replica }
+        let peer_role =
+            if matches!(self.pairing.role, Role::TakingBack { .. }) { PeerRole::Successor } else { PeerRole::Partner };
+        Replica { guard, peer_role, retention: self.retention(), ..replica }
     }
 
     fn retention(&self) -> Retention {

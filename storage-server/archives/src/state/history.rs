@@ -165,6 +165,11 @@ impl History {
         self.corrected.as_ref().is_some_and(|times| times.contains(&file.arrived))
     }
 
+    /// The latest time that a correction has moved.
+    pub(super) fn corrected_until(&self) -> Option<Timestamp> {
+        self.corrected.as_ref().map(|times| *times.end())
+    }
+
     /// About the number of objects that take as much memory.
     pub(crate) fn weight(&self) -> usize {
         self.runs.len() + self.given_up.len() + self.recent.len()

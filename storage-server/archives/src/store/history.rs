@@ -159,8 +159,13 @@ impl LockedCopy<'_> {
                 times.extend([rollback.at, rollback.to]);
             }
         }
+        // The reported time can be that of a horizon which only the ledger has.
+        let reported_fact = Edit::fact(Fact::Corrected { first: reported, last: reported });
         if times.last() < Some(&reported) {
-            return Ok(());
+            if self.state.horizon() <= at {
+                return self.commit(vec![reported_fact]);
+            }
+            times.retain(|time| *time <= at);
         }
         let mut previous = times.range(..=at).next_back().copied().unwrap_or_default();
         let mut corrections = BTreeMap::new();
@@ -177,12 +182,13 @@ impl LockedCopy<'_> {
         for fact in history {
             edits.push(Edit::fact(match fact {
                 Fact::Rollback(Rollback { at, to }) => Fact::Rollback(Rollback { at: correct(at), to: correct(to) }),
+                Fact::Horizon(horizon) => Fact::Horizon(horizon.min(at)),
                 other => other,
             }));
         }
         let ends = corrections.keys().next().zip(corrections.keys().next_back());
         edits.extend(ends.map(|(first, last)| Edit::fact(Fact::Corrected { first: *first, last: *last })));
-        edits.extend([Edit::Note(Change::Latest(correct(catalogue.latest))), Edit::Advance]);
+        edits.extend([reported_fact, Edit::Note(Change::Latest(correct(catalogue.latest))), Edit::Advance]);
         self.commit(edits)
     }
 }

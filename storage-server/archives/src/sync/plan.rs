@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use bursar_domain::Timestamp;
 use bursar_protocol::{ArchiveRefusal, ObjectInfo, ObjectKind, ObjectName};
 
-use super::{Mode, Retention, offer::Offer};
+use super::{Mode, PeerRole, Retention, offer::Offer};
 use crate::{
     merge::check_same_repository,
     state::{Change, Entry, Fact, Head, Object, Periods, Rollback, State, Stored, lost_records, removal},
@@ -57,7 +57,7 @@ pub(super) struct Planner<'p> {
     pub(super) offer: &'p Offer,
     pub(super) mode: Mode,
     pub(super) retention: Retention,
-    pub(super) takes_locks: bool,
+    pub(super) peer_role: PeerRole,
     pub(super) is_locked: bool,
 }
 
@@ -141,7 +141,8 @@ impl Planner<'_> {
         }
         let is_join = mode == Mode::Join;
         let missed_by_own = if is_join && !self.is_locked { missed_rollbacks(own, &offer.state) } else { Vec::new() };
-        let missed_by_peer = if is_join { missed_rollbacks(&offer.state, own) } else { Vec::new() };
+        let may_roll_back_peer = is_join && self.peer_role != PeerRole::Successor;
+        let missed_by_peer = if may_roll_back_peer { missed_rollbacks(&offer.state, own) } else { Vec::new() };
         let damaged_at_peer = offer.damaged.iter().filter_map(Stored::parse).map(Stored::upload).collect();
         let mut plan = Plan { damaged_at_peer, ..Plan::default() };
         for offered in shared(&offer.state) {
@@ -163,13 +164,20 @@ impl Planner<'_> {
                 Mode::Follow | Mode::CatchUp => return Ok(None),
             }
         }
-        if self.takes_locks {
+        if matches!(self.peer_role, PeerRole::SealedSource | PeerRole::FormerHome) {
             self.take_locks(&mut plan);
         } else if offer.is_whole && offer.state.get(&lost_records()).is_none() && own.get(&lost_records()).is_some() {
             plan.removals.push(lost_records());
         }
         plan.history = self.history();
         Ok(Some(plan))
+    }
+
+    /// A mirror can have taken a horizon from its source that the source has corrected since.
+    fn own_horizon(&self) -> Timestamp {
+        let Self { own, offer, mode, retention, .. } = *self;
+        let is_uncorrected = mode == Mode::Follow && offer.state.is_uncorrected(own.horizon(), retention.now);
+        if is_uncorrected { retention.horizon } else { retention.horizon.max(own.horizon()) }
     }
 
     fn absent_at_peer(&self) -> Vec<Object<'_>> {
@@ -184,7 +192,7 @@ impl Planner<'_> {
     fn add(&self, plan: &mut Plan, offered: Object<'_>, periods: Periods) {
         let name = offered.name();
         let is_lost = offered.entry.hash.is_none() || self.offer.damaged.contains(&name);
-        let horizon = self.retention.horizon.max(self.own.horizon());
+        let horizon = self.own_horizon();
         let is_expired = offered.is_expired(horizon) && !periods.is_visible(None) && self.mode != Mode::Replace;
         if is_expired || periods.is_spare() {
             return;
@@ -267,7 +275,7 @@ impl Planner<'_> {
             let has_object = |upload: &Stored| [own, peer].iter().any(|state| state.catalogue().counterpart(*upload).is_some());
             facts.retain(|fact| !matches!(fact, Fact::GivenUp(upload) if has_object(upload)));
         } else {
-            let own_horizon = if mode == Mode::Replace { Timestamp(0) } else { own.horizon().max(self.retention.horizon) };
+            let own_horizon = if mode == Mode::Replace { Timestamp(0) } else { self.own_horizon() };
             facts.extend([Fact::Horizon(own_horizon), Fact::Head(peer.head())]);
             changes.push(Change::Latest(peer.catalogue().latest));
         }

@@ -14,7 +14,7 @@ fn unstored(error: io::Error) -> ArchiveRefusal {
 }
 
 impl ArchiveStore {
-    /// `terms` must be stored in `files`. Returns those that are stored afterwards, without the orders. After an error or a crash,
+    /// `terms` must be stored in `files`. Returns those by which the trash may expire, without the orders. After an error or a crash,
     /// it can be repeated.
     ///
     /// An acceptance that needs the other copy covers only the objects that are [`beyond_repair`](crate::Mirrors::beyond_repair).
@@ -55,6 +55,21 @@ impl ArchiveStore {
             }
             terms = files.store(Terms { acceptance: None, ..Terms::clone(&terms) }).await.map_err(unstored)?;
         }
-        Ok(terms)
+        self.with_safe_horizon(terms, now).await
+    }
+
+    /// Replaces an [uncorrected](crate::state::State::is_uncorrected) horizon with that of the last expiry.
+    async fn with_safe_horizon(&self, terms: Arc<Terms>, now: Timestamp) -> Result<Arc<Terms>, ArchiveRefusal> {
+        if terms.trash_horizon <= now {
+            return Ok(terms);
+        }
+        self.in_copy(terms.home.copy, move |copy| {
+            if !copy.state().is_uncorrected(terms.trash_horizon, now) {
+                return Ok(terms);
+            }
+            warn!(copy = %copy.id, horizon = %terms.trash_horizon, "the terms have a time from before its correction, keeping the trash");
+            Ok(Arc::new(Terms { trash_horizon: copy.state().horizon(), ..Terms::clone(&terms) }))
+        })
+        .await
     }
 }

@@ -1,7 +1,7 @@
 //! Repositories with a journal, in the situations that the model test of the simulator does not create.
 
 use bursar_archives::{Entry, export};
-use bursar_domain::{archive::Damage, archive_move::Progress};
+use bursar_domain::{archive::Damage, archive_move::Progress, repository::Correction};
 use bursar_net::{DiskVolumes, Volumes};
 use bursar_protocol::Access as TicketAccess;
 use tempfile::TempDir;
@@ -240,6 +240,64 @@ async fn deletions_after_one_in_the_future_do_not_expire_together() {
     delete(&source, put(&source, Data, "second", 10).await).await;
 
     assert_eq!(source.disk.store.expire_trash(&Terms { trash_horizon, ..Terms::clone(&ahead) }).await.unwrap(), 1);
+}
+
+/// The trash had expired up to a time in the future before the upgrade, and the ledger has had that corrected. Returns that time.
+async fn correct_future_horizon(sites: &Sites) -> Timestamp {
+    let source = &sites.source;
+    let at = source.clock.now();
+    let reported = at.plus_ms(1_000_000);
+    source.disk.store.convert_to_journal(&Terms { trash_horizon: reported, ..terms(HOME, Access::Backup) }).await.unwrap();
+    mirror(sites).await;
+    let correction = Some(Correction { reported, at, requested: generation(7) });
+    carry_out(source, Terms { correction, issued: generation(7), ..terms(HOME, Access::Backup) }).await;
+    reported
+}
+
+/// Returns the number of expired objects.
+async fn carry_out(server: &Server, terms: Terms) -> usize {
+    let terms = server.terms.store(terms).await.unwrap();
+    let terms = server.disk.store.carry_out(&server.terms, terms, &[].into(), server.clock.now()).await.unwrap();
+    server.disk.store.expire_trash(&terms).await.unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn mirror_gets_the_trash_after_a_horizon_is_corrected() {
+    let sites = repositories().await;
+    correct_future_horizon(&sites).await;
+    for count in 1..=2 {
+        delete(&sites.source, put(&sites.source, Data, &count.to_string(), 10).await).await;
+        mirror(&sites).await;
+        assert_eq!(objects(&sites.mirror).len(), count);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn horizon_from_before_its_correction_expires_nothing() {
+    let sites = repositories().await;
+    let trash_horizon = correct_future_horizon(&sites).await;
+    delete(&sites.source, put(&sites.source, Data, "pack", 10).await).await;
+
+    let of_restored_ledger = Terms { trash_horizon, issued: generation(8), ..terms(HOME, Access::Backup) };
+
+    assert_eq!(carry_out(&sites.source, of_restored_ledger).await, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn rollback_of_a_stale_home_hides_no_backup_of_its_successor() {
+    let sites = with_journals().await;
+    let source = &sites.source;
+    let pack = put(source, Data, "pack", 10).await;
+    mirror(&sites).await;
+    let before_the_outage = source.clock.now();
+    sites.mirror.terms.store(terms(MIRROR, Access::Backup)).await.unwrap();
+    let snapshot = put(&sites.mirror, Snapshots, "during-the-outage", 10).await;
+    source.disk.store.roll_back(&terms(HOME, Access::Backup), before_the_outage, source.clock.now().plus_ms(10)).await.unwrap();
+    source.links.store(link(HOME, Role::TakingBack { seal: generation(7) }, MIRROR, true)).await.unwrap();
+
+    source.mirrors.take_back(HOME.copy).await.unwrap();
+
+    assert_eq!(listed(source).await, [pack, snapshot]);
 }
 
 #[tokio::test(start_paused = true)]
