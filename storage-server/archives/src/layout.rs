@@ -136,7 +136,8 @@ pub(crate) fn remove_deleted(root: &dyn Folder, copy: CopyId) -> io::Result<Dele
     root.sync()?;
     let mut allowed = SHARDED_FILES_PER_STEP;
     for shard in folder.names(SHARD)?.into_iter().filter(|name| Shard::parse(name).is_some()) {
-        let directory = match folder.open(&shard).or_else(|_| folder.open(&shard)) {
+        let open = || folder.open(&shard).and_then(|directory| directory.names(LOST).map(|_| directory));
+        let directory = match open().or_else(|_| open()) {
             Err(error) if is_unreadable(&error) => continue,
             opened => opened?,
         };

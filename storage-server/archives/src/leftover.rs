@@ -79,8 +79,12 @@ pub async fn read_back(pair: Pair, home: Source, leftover: &ArchiveStore) -> Res
     let mut home = SourceClient::of_pair(home, pair, pair.home);
     let mut reader = SectionReader::begin(leftover, folder).await?;
     let mut has_objects = false;
-    while let Some((section, rest)) = reader.next(leftover).await? {
+    while let Some((mut section, rest)) = reader.next(leftover).await? {
         reader = rest;
+        if !reader.unlisted().is_empty() {
+            // The error can pass, and the deletion would then take files that the home has not read back.
+            section = leftover.in_copy(pair.leftover.copy, |copy| Ok(section.with_recorded_names(copy.state()))).await?;
+        }
         for page in section.names.chunks(leftover.batching().objects) {
             home.read_back(page).await?;
             has_objects = true;

@@ -8,7 +8,8 @@
 //! <copy>/shard.3f/object.data.3f…
 //! ```
 //!
-//! The objects of a shard that cannot be read are damaged. Their repairs, and new objects, go into the directory of the copy.
+//! In a shard that cannot be listed, each known file is tried by its name. If the shard cannot be opened either, its objects are
+//! damaged. Their repairs, and new objects, then go into the directory of the copy.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -173,7 +174,8 @@ impl FilePath {
 pub(crate) struct Sections {
     /// Those that have a directory, unless it has turned out to be unreadable.
     pub(crate) shards: BTreeSet<Shard>,
-    pub(crate) has_unreadable_shard: bool,
+    /// Their sections lack the files in the shard.
+    pub(crate) unlisted: BTreeSet<Shard>,
     /// For each section that is still to come, its files in the directory of the copy itself.
     unsharded: BTreeMap<Option<Shard>, Vec<ObjectName>>,
 }
@@ -199,7 +201,7 @@ impl Sections {
             let shard = if shards.is_empty() { None } else { Shard::of(&name).filter(|shard| shards.contains(shard)) };
             unsharded.entry(shard).or_default().push(name);
         }
-        Ok(Self { shards, has_unreadable_shard: false, unsharded })
+        Ok(Self { shards, unlisted: BTreeSet::new(), unsharded })
     }
 
     pub(crate) fn next(&mut self, folder: &dyn Folder) -> io::Result<Option<Section>> {
@@ -211,15 +213,24 @@ impl Sections {
             names.sort();
             names.dedup();
         } else {
-            warn!(directory = %shard, "cannot list a directory of a repository, counting its objects as damaged");
+            warn!(directory = %shard, "cannot list a directory of a repository");
             self.shards.remove(&shard);
-            self.has_unreadable_shard = true;
+            self.unlisted.insert(shard);
         }
         Ok(Some(Section { scope: Scope::Shard(shard), names }))
     }
 }
 
 impl Section {
+    /// Adds the objects in its range that the listing lacks.
+    pub(crate) fn with_recorded_names(mut self, state: &State) -> Self {
+        let recorded = Vec::from_iter(self.objects(state).map(Object::name));
+        self.names.extend(recorded);
+        self.names.sort();
+        self.names.dedup();
+        self
+    }
+
     /// The objects in its range that have no file. The state has `known` of its files.
     pub(crate) fn vanished(&self, state: &State, known: usize) -> Vec<ObjectName> {
         let has_others = matches!(self.scope, Scope::AllExcept(_));

@@ -287,8 +287,11 @@ impl ArchiveStore {
         let known: BTreeSet<CopyId> = self.account(|accounts| accounts.sizes()).into_keys().collect();
         let mut copies = &with_suffix("").collect::<BTreeSet<_>>() ^ &known;
         copies.extend(with_suffix(INCOMING).chain(with_suffix(DELETED)));
+        let mut scanned = Ok(());
         for copy in copies {
             match self.locked(copy, discover).await {
+                // The first audit of a large copy can outlast its job. It continues, and adds the size when it ends.
+                Err(refusal) if refusal.code == Code::ServerBusy && scanned.is_ok() => scanned = Err(refusal),
                 Err(refusal) if refusal.code == Code::DiskError => {
                     warn!(%copy, error = %refusal, "cannot read a copy, skipping it")
                 }
@@ -296,7 +299,7 @@ impl ArchiveStore {
             }
         }
         self.account(|accounts| accounts.is_scanned = true);
-        Ok(())
+        scanned
     }
 
     /// The name of a copy's directory, and of the duplicate of its records.

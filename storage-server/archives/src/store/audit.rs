@@ -67,11 +67,14 @@ impl LockedCopy<'_> {
         while let Some(section) = sections.next(folder)? {
             differences.add(state, &section);
         }
-        if has_gaps && sections.has_unreadable_shard {
+        if has_gaps && !sections.unlisted.is_empty() {
             // A new journal without the files of that shard would let them expire.
             return Err(io::Error::other("the journal has lost records, and a subdirectory cannot be listed"));
         }
-        let Differences { unknown, vanished } = differences;
+        let Differences { unknown, mut vanished } = differences;
+        if !sections.unlisted.is_empty() {
+            vanished.retain(|name| !read_entry(folder, name).is_ok_and(|found| found == state.get(name)));
+        }
         for name in suspects.into_iter().chain(outdated).filter(|name| !vanished.contains(name)) {
             if read_entry(folder, &name)?.zip(state.get(&name)).is_some_and(|(found, entry)| found.contradicts(entry)) {
                 write_damage_record(folder, &name);

@@ -73,8 +73,14 @@ impl ArchiveStore {
     /// Checks these objects, as far as the device has not deleted them. Fails if the copy has any damage. Without names, it audits
     /// the copy.
     pub(crate) async fn read_back(&self, copy: CopyId, names: Vec<ObjectName>) -> Result<(), ArchiveRefusal> {
-        let names = self.in_copy(copy, |copy| Ok(Vec::from_iter(names.into_iter().map(|name| copy.current_name(name))))).await?;
-        if self.damage_of(copy).is_none() && (names.is_empty() || !self.verify_all(copy, names).await?) {
+        let is_audit = names.is_empty();
+        let current_names = |copy: &mut LockedCopy<'_>| {
+            // Otherwise each page with an expired object would list all directories of a large copy.
+            let is_needed = |name: &ObjectName| !copy.state.has_journal() || copy.state.get(name).is_some();
+            Ok(Vec::from_iter(names.into_iter().map(|name| copy.current_name(name)).filter(is_needed)))
+        };
+        let names = self.in_copy(copy, current_names).await?;
+        if self.damage_of(copy).is_none() && (is_audit || !self.verify_all(copy, names).await?) {
             self.look_for_damage(copy).await?;
         }
         if let Some(Damage::Objects { count, first }) = self.damage_of(copy) {

@@ -27,6 +27,8 @@ pub enum Fault {
     WritesFail(i32),
     NoFileSystemSync,
     DirectorySyncsFail,
+    /// The files in the shards can still be opened.
+    ShardListingsFail,
     /// The process ends after so many operations on all its disks, counted by [`Work`].
     KilledAt(u64),
 }
@@ -88,7 +90,7 @@ impl Faults {
     }
 
     pub fn wrap(&self, folder: Box<dyn Folder>) -> Box<dyn Folder> {
-        Box::new(FaultyFolder { folder, faults: self.clone() })
+        Box::new(FaultyFolder { folder, faults: self.clone(), is_shard: false })
     }
 
     fn get(&self) -> Fault {
@@ -113,12 +115,13 @@ impl Faults {
 struct FaultyFolder {
     folder: Box<dyn Folder>,
     faults: Faults,
+    is_shard: bool,
 }
 
 impl Folder for FaultyFolder {
     fn open(&self, name: &str) -> io::Result<Box<dyn Folder>> {
         self.faults.count(0)?;
-        Ok(self.faults.wrap(self.folder.open(name)?))
+        Ok(Box::new(Self { folder: self.folder.open(name)?, faults: self.faults.clone(), is_shard: name.starts_with("shard.") }))
     }
 
     fn create(&self, name: &str) -> io::Result<()> {
@@ -207,6 +210,9 @@ impl Folder for FaultyFolder {
     }
 
     fn names(&self, prefix: &str) -> io::Result<Vec<String>> {
+        if self.is_shard && matches!(self.faults.get(), Fault::ShardListingsFail) {
+            return Err(io::Error::from_raw_os_error(EIO));
+        }
         let mut names = self.folder.names("")?;
         self.faults.count(names.iter().map(String::len).sum())?;
         names.retain(|name| name.starts_with(prefix));

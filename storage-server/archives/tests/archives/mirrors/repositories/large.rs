@@ -10,7 +10,7 @@ use bursar_testing::{TestClock, scaled};
 use tempfile::TempDir;
 
 use super::{journals::*, *};
-use crate::faults::Work;
+use crate::faults::{Fault, Work};
 
 /// A repository with more objects is large.
 const LISTED_OBJECTS: usize = 10;
@@ -132,6 +132,33 @@ async fn unreadable_shard_stops_neither_repairs_nor_backups() {
     assert_eq!(sites.source.disk.store.scrub(HOME.copy, None).await.unwrap(), None);
     mirror(&sites).await;
     sites.source.disk.store.delete(HOME.copy).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn shard_that_cannot_be_listed_is_no_damage_and_can_be_deleted() {
+    let mut source = with_packs(100).await.source;
+    source.disk.faults.set(Fault::ShardListingsFail);
+    source.restart();
+
+    assert_eq!(source.disk.store.scrub(HOME.copy, None).await.unwrap(), None);
+
+    source.disk.store.delete(HOME.copy).await.unwrap();
+    assert_eq!(source.disk.names(""), [format!("{}.foreign-1", HOME.copy)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn shard_that_cannot_be_listed_is_still_read_back() {
+    let source = with_packs(100).await.source;
+    let pack = put(&source, Data, "pack", 10).await;
+    source.copy().await.unwrap();
+    let name = source.target.names(&ROUTE.to.copy.to_string()).into_iter().find(|name| name.contains(&pack.id.to_string()));
+    source.target.damage(&format!("{}/{}", ROUTE.to.copy, name.unwrap()), 60);
+    source.disk.faults.set(Fault::ShardListingsFail);
+
+    let pair = Pair { id: MOVE, leftover: HOME, home: ROUTE.to };
+    let verified = read_back(pair, Source::Local(source.target.store.clone()), &source.disk.store).await;
+
+    assert_eq!(code(verified), Code::ObjectDamaged);
 }
 
 #[tokio::test(start_paused = true)]
