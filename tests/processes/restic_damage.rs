@@ -448,24 +448,49 @@ async fn stray_file_and_flipped_header_lose_nothing() {
     assert_eq!(laptop.archive().await.damage, None);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn reverted_machine_raises_an_alert() {
-    let mut laptop = Laptop::with_backup().await;
+/// The machine of the home returns to the state that it had before `change`.
+async fn revert_machine(laptop: &mut Laptop, change: impl AsyncFnOnce(&Laptop)) {
     let (home, _) = laptop.servers().await;
     let directories = format!("{} {}", laptop.vault.servers[home].dir.display(), laptop.home_directory().await.display());
     laptop.vault.servers[home].kill();
     laptop.shell.output_of(&format!("tar --create --absolute-names --file machine.tar {directories}"));
     laptop.vault.servers[home].start();
     laptop.until_served().await;
-    laptop.back_up_new_files();
-    laptop.until_repository("the ledger has both snapshots", |repository| repository.snapshots == 2).await;
+    change(laptop).await;
 
     laptop.vault.servers[home].kill();
     laptop.shell.output_of(&format!("rm -r {directories} && tar --extract --absolute-names --file machine.tar"));
     laptop.vault.servers[home].start();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reverted_machine_raises_an_alert() {
+    let mut laptop = Laptop::with_backup().await;
+
+    revert_machine(&mut laptop, async |laptop| {
+        laptop.back_up_new_files();
+        laptop.until_repository("the ledger has both snapshots", |repository| repository.snapshots == 2).await;
+    })
+    .await;
 
     laptop.follow_the_alert("snapshots_vanished").await;
     laptop.assert_restores("laptop");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lost_pack_of_a_running_backup_raises_an_alert() {
+    let mut laptop = Laptop::with_backup().await;
+    let before = laptop.until_repository("the ledger has the backup", |repository| repository.snapshots == 1).await;
+    let bytes = before.repository.expect("a repository").used_bytes;
+
+    revert_machine(&mut laptop, async |laptop| {
+        assert_eq!(laptop.raw("laptop").put("data", "the first pack").await.1, 200);
+        laptop.until_repository("the ledger has the pack", |repository| repository.used_bytes > bytes).await;
+    })
+    .await;
+
+    let alert = until("the alert fires", async || laptop.firing_alert("snapshots_vanished").await).await;
+    assert!(alert.text.ends_with("its server has returned to an older state"), "{}", alert.text);
 }
 
 #[tokio::test(flavor = "multi_thread")]

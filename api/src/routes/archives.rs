@@ -9,7 +9,12 @@ mod repositories;
 mod tickets;
 
 use axum::extract::State;
-use bursar_domain::{self as domain, ArchiveId, DestinationId, DeviceId, Permission, archive::Archive, mirror, table::Table};
+use bursar_domain::{
+    self as domain, ArchiveId, DestinationId, DeviceId, Permission,
+    archive::{Archive, Status},
+    mirror,
+    table::Table,
+};
 use bursar_wire::{
     archives::{self, ArchiveIntegrity, PlaceArchive},
     mirrors::{ArchiveFailback, ArchiveMirror},
@@ -19,6 +24,7 @@ use bursar_wire::{
     repositories::ArchiveFormat,
     sizes,
     times::rfc3339,
+    wording::counted,
 };
 use utoipa_axum::{router::OpenApiRouter, routes};
 
@@ -67,7 +73,9 @@ impl Resource for Archive {
         Field::flag_in_state("home_unreadable", |archive, state| !archive.is_home_readable(state)),
         Field::flag("rebuilding", |archive| archive.rebuilds_from().is_some().to_string()),
         Field::flag_in_state("locked_out", |archive, state| !domain::repository::lockout::of_archive(state, archive).is_empty()),
-        Field::flag_in_state("awaits_failback", |archive, state| ArchiveFailback::of(state, archive).successor.is_some()),
+        Field::flag_in_state("awaits_failback", |archive, state| {
+            archive.status == Status::Active && ArchiveFailback::of(state, archive).successor.is_some()
+        }),
     ];
 
     const OMITTED: Option<&'static str> = Some("is_mirror");
@@ -155,12 +163,12 @@ async fn read_integrity(archive: ArchiveRef, read_request: ReadRequest<ReadQuery
     Ok(response::json(&view, &ArchiveIntegrity::of(archive.find(&view)?, view.ledger_time())))
 }
 
-/// Delete an archive now that is cold, expired, missing or lost.
+/// Delete an archive now that is cold, expired, missing, lost, or replaced by its mirror.
 ///
 /// This cannot be undone, and also deletes the leftover copies of its moves. A dry run names each other copy in a warning with the
 /// code `other_copy`, and each mirror, which is deleted too, with `mirror_deleted`. The code `last_copy` marks a mirror whose source
-/// cannot be read. A restic repository is refused with `trash_delay` until the delay of the trash has passed since its device
-/// was deactivated.
+/// cannot be read, and `data_lost` a former home whose mirror has taken over. A restic repository is refused with `trash_delay`
+/// until the delay of the trash has passed since its device was deactivated.
 #[utoipa::path(post, path = "/api/v1/archives/{id}/purge", tag = "archives", operation_id = "purge_archive",
     params(("id" = String, Path, description = "The ID or the GUID of the archive.")),
     security(("token" = ["storage.archive.purge"])),
@@ -184,5 +192,23 @@ fn purge_warnings(state: &domain::State, id: ArchiveId) -> Vec<Warning> {
         code: "last_copy".to_owned(),
         detail: "The source of this mirror cannot be read, so the mirror may be the last copy of the backups.".to_owned(),
     });
-    other_copies(state, id, "is deleted, too").into_iter().chain(mirrors).chain(last_copy).collect()
+    let replaced = mirror::failback::successor(state, archive).map(|live| {
+        let detail = format!(
+            "The backups that only this archive has are lost: it has {}, and its successor in {} has {}. \
+             `bursar archive failback` keeps the backups of both.",
+            contents(archive),
+            NamedObject::of(state, live.destination.into()),
+            contents(live),
+        );
+        Warning { code: "data_lost".to_owned(), detail }
+    });
+    other_copies(state, id, "is deleted, too").into_iter().chain(mirrors).chain(last_copy).chain(replaced).collect()
+}
+
+fn contents(archive: &Archive) -> String {
+    let count = match &archive.repository {
+        Some(repository) => counted(repository.usage.snapshots, "snapshot"),
+        None => counted(archive.size.objects, "object"),
+    };
+    format!("{count} ({})", sizes::display(archive.size.bytes))
 }

@@ -145,4 +145,11 @@ async fn failback_has_a_preview_and_needs_both_destinations() {
     assert_eq!(request("").send().await.json()["mirror"]["state"], "behind");
     assert_eq!(world.read("archives/1/failback").await, json!({ "successor": MIRROR, "running": true }));
     assert_eq!(world.listed("archives").await, [1]);
+
+    world.post(PATH, &json!({})).send().await.refuses(409, "cannot_promote");
+    let cancel = |query: &str| world.post(&format!("{PATH}{query}"), &json!({ "in_place": true }));
+    assert_eq!(codes(&world.warnings(cancel("?dry_run=true")).await)[0], "failback_cancelled");
+    assert_eq!(cancel("").send().await.status, StatusCode::OK);
+    let purge = world.request(Method::POST, "/api/v1/archives/1/purge-without-delay?dry_run=true").bearer(&world.token);
+    assert!(codes(&world.warnings(purge).await).contains(&"data_lost"));
 }

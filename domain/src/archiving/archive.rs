@@ -292,7 +292,7 @@ pub enum Command {
         /// Derived from the cluster key, which is not in the ledger.
         ticket_key: TicketKey,
     },
-    /// Deletes an archive now that is cold, expired, missing or lost.
+    /// Deletes an archive now that is cold, expired, missing, lost, or replaced by its mirror.
     Purge {
         archive: ArchiveId,
     },
@@ -495,6 +495,7 @@ impl Report {
             Self::Audited { .. } | Self::JobFailed { .. } | Self::Accessed { .. } => Level::SIXTH,
             Self::WriteObstacle { .. } | Self::DroppedStorePoints(_) => Level::SIXTH,
             Self::Mirror { report: mirror::Report::Progress(mirror::Progress { taken_back: Some(_), .. }), .. } => Level::SEVENTH,
+            Self::Usage { usage: Usage { head: Some(_), .. }, .. } => Level::SEVENTH,
             Self::TermsStored(_) | Self::TermsLost { .. } | Self::Usage { .. } | Self::Mirror { .. } => Level::SIXTH,
             Self::Client(_) | Self::OwnCertificate(_) | Self::Verified { .. } | Self::ScrubOverdue { .. } => Level::SEVENTH,
         }

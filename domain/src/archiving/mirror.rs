@@ -28,8 +28,9 @@ use crate::{
     decision::Outcome,
     draft::Draft,
     ids::{ArchiveGuid, RepositoryName},
+    level::Level,
     nouns::{ArchiveId, DestinationId, DeviceId, ServerId, StorePointId},
-    repository::mirrored,
+    repository::{has_lost_changes, mirrored},
     state::{Stamp, State},
     text::Text,
     time::Timestamp,
@@ -197,7 +198,8 @@ pub(crate) fn unreadable_partner<'s>(state: &'s State, archive: &Archive) -> Opt
 
 /// Whether an archive can be restored, with all its objects.
 fn is_intact(state: &State, archive: &Archive) -> bool {
-    archive.is_available(state) && archive.damage.is_none() && !archive.awaits_audit && !is_being_filled(state, archive)
+    let may_lack_objects = archive.awaits_audit || is_being_filled(state, archive) || has_lost_changes(state, archive);
+    archive.is_available(state) && archive.damage.is_none() && !may_lack_objects
 }
 
 /// Whether a rebuild or a failback has yet to bring objects from the mirror.
@@ -216,6 +218,13 @@ pub(crate) fn is_spare(state: &State, mirror: &Archive) -> bool {
         Some(successor) => successor.id != mirror.id && successor.is_complete_mirror(),
         None => Settings::of(state, source.destination).is_none(),
     })
+}
+
+/// Whether an expired mirror can go. From feature level 7 on, the scrub must have read the home since the mirror has expired.
+pub(crate) fn can_be_deleted(state: &State, mirror: &Archive) -> bool {
+    // The scrub reports no empty archive.
+    let is_verified = |source: &Archive| source.verified_at >= Some(mirror.changed.at) || source.size.objects == 0;
+    is_spare(state, mirror) && (source_of(state, mirror).is_some_and(is_verified) || state.level() < Level::SEVENTH)
 }
 
 fn emit(draft: &mut Draft<'_>, archive: ArchiveId, event: Event) {

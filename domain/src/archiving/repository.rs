@@ -74,8 +74,10 @@ pub use terms::{Receipt, Terms, is_pending};
 pub(crate) use terms::{record_lost_terms, record_receipt, refresh_terms, reissue_terms};
 pub(crate) use trash::protected_until;
 pub use trash::{Batch, Rollback, Trash};
-pub(crate) use usage::record_usage;
+#[doc(hidden)]
+pub use usage::JournalHead;
 pub use usage::{Reporter, Usage};
+pub(crate) use usage::{has_lost_changes, record_usage};
 
 /// The maximum number of locks. So much of the [limit of objects](OBJECTS_MAX) is reserved for locks and indexes.
 pub const LOCKS_MAX: u64 = 1_000;

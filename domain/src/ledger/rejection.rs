@@ -378,6 +378,9 @@ pub enum Rejection {
         archive: ArchiveId,
         obstacle: crate::mirror::failback::Obstacle,
     },
+    FailbackRunning {
+        archive: ArchiveId,
+    },
 }
 
 /// A store point that cannot take an archive.
@@ -588,6 +591,7 @@ impl Rejection {
             Self::IsMirror { archive }
             | Self::MirrorRemains { archive }
             | Self::CannotPromote { archive, .. }
+            | Self::FailbackRunning { archive }
             | Self::CannotFailBack { archive, .. } => Some((*archive).into()),
             Self::MoveSwitched { id } => Some((*id).into()),
             Self::DrainFinished { drain } => Some((*drain).into()),

@@ -139,7 +139,8 @@ fn advancing(state: &State, now: Timestamp) -> Vec<ArchiveId> {
     let advancing = abandoned.chain(archive::past_deadline(state, now)).filter(|archive| {
         let (is_expired, home) = (matches!(archive.status, Status::Expired { .. }), archive.home.store_point);
         let can_advance = !(is_expired && delayed.contains(&home)) && archive::can_advance(state, archive, now);
-        if is_expired && !can_advance {
+        // A mirror can wait for its own source.
+        if is_expired && !can_advance && !archive.is_mirror() {
             delayed.insert(home);
         }
         can_advance

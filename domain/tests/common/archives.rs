@@ -49,7 +49,7 @@ pub(super) fn archives() -> Vec<Specimen> {
         "failing": Archive { job_error: Some(_), .. } => Archive { job_error: Some(super::text("I/O error")), ..archive() },
         "moving": Archive { moving: Some(_), .. } => Archive { moving: Some(MOVE), move_failed_at: Some(NOW), ..archive() },
         "taken_over": Archive { takeover: Some(_), .. } => Archive {
-            takeover: Some(Box::new(mirror::failback::Takeover { source: mirrors::PARTNER.copy.guid, last_credential: 300 })),
+            takeover: Some(Box::new(mirror::failback::Takeover { source: mirrors::PARTNER.copy.guid, last_credential: 300, earlier_sources: Vec::new() })),
             ..archive()
         },
         "repository": Archive { repository: Some(_), .. } =>

@@ -34,6 +34,7 @@ pub(super) const USAGE: Usage = Usage {
     mass_deletion: Some(NOW),
     needed_quota: Some(1 << 41),
     initialized: Some(NOW),
+    head: None,
 };
 
 pub(super) fn variants() -> Vec<Specimen> {

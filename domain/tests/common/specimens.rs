@@ -1466,6 +1466,7 @@ pub fn rejections() -> Vec<Specimen> {
         "repair_possible": Rejection::RepairPossible { .. } => Rejection::RepairPossible { archive: ARCHIVE },
         "cannot_fail_back": Rejection::CannotFailBack { .. } =>
             Rejection::CannotFailBack { archive: ARCHIVE, obstacle: mirror::failback::Obstacle::NoSuccessor },
+        "failback_running": Rejection::FailbackRunning { .. } => Rejection::FailbackRunning { archive: ARCHIVE },
         "internal_error": Rejection::Internal => Rejection::Internal,
     }
 }

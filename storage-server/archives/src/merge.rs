@@ -100,7 +100,8 @@ pub(crate) fn check_same_repository(own: &[ObjectInfo], offered: &[ObjectInfo]) 
     if own.is_empty() || offered.is_empty() || !own.is_disjoint(&offered) {
         return Ok(());
     }
-    let detail = "the copies are different restic repositories. Save the older one with `bursar archive export`, then remove its directory";
+    let detail = "the copies are different restic repositories. Cancel a failback with `bursar archive promote --in-place`. For a merge, save \
+                  the older copy with `bursar archive export`, then remove its directory";
     Err(Code::ObjectExists.because(detail))
 }
 

@@ -9,7 +9,7 @@ use bursar_domain::{
 use bursar_wire::{
     archives::Archive,
     mirrors::{self, Promote, PromotionPlan},
-    page::DryRun,
+    page::{DryRun, Warning},
 };
 use utoipa_axum::{router::OpenApiRouter, routes};
 
@@ -42,6 +42,9 @@ pub(super) fn routes() -> OpenApiRouter<Service> {
 /// promotion has ended when `rebuilding`, `awaits_audit` and `repository.pending` are false. A dry run has the effects in
 /// `promotion`, and in warnings with the codes `data_lost`, `new_home`, `credentials_revoked` and
 /// `devices_locked_out`. Requires feature level 6.
+///
+/// With `in_place`, it cancels a running failback although the home is readable. The warning `failback_cancelled` then replaces
+/// `data_lost`.
 #[utoipa::path(post, path = "/api/v1/archives/{id}/promote", tag = "archives", operation_id = "promote_archive",
     params(("id" = String, Path, description = "The ID or the GUID of the archive, or of a mirror that takes over in place.")),
     request_body = Promote, security(("token" = ["storage.archive.purge"])),
@@ -64,8 +67,20 @@ async fn promote(
     };
     let state = &result.state;
     let plan = state.archives().get(id).and_then(|row| PromotionPlan::of(state, row, records, service.authority.time()));
-    let dry_run = dry_run(result.actor, state, *reply, records, plan.iter().flat_map(PromotionPlan::warnings).collect());
+    let mut warnings = Vec::from_iter(plan.iter().flat_map(PromotionPlan::warnings));
+    if cancels_failback(state, id) {
+        warnings.retain(|warning| warning.code != "data_lost");
+        let detail = "The failback is cancelled. The backups that the former home has received since its start stay only there.";
+        warnings.insert(0, Warning { code: "failback_cancelled".to_owned(), detail: detail.to_owned() });
+    }
+    let dry_run = dry_run(result.actor, state, *reply, records, warnings);
     Ok(response::json(state, &DryRun { promotion: plan, ..dry_run }))
+}
+
+/// For a promotion that the ledger accepts. It replaces a readable home in no other case.
+fn cancels_failback(state: &domain::State, id: ArchiveId) -> bool {
+    let Some(named) = state.archives().get(id) else { return false };
+    mirror::source_of(state, named).unwrap_or(named).is_home_readable(state)
 }
 
 impl Service {

@@ -175,7 +175,7 @@ async fn empty_trash(
     service.change_repository(call, command(id, Command::EmptyTrash)).await
 }
 
-/// Like `purge_archive`, for a repository whose device was deactivated within the delay of the trash.
+/// Like `purge_archive`, for a repository whose device was deactivated within the delay of the trash, or whose mirror has taken over.
 #[utoipa::path(post, path = "/api/v1/archives/{id}/purge-without-delay", tag = "archives", operation_id = "purge_archive_without_delay",
     params(("id" = String, Path, description = "The ID or the GUID of the archive.")),
     security(("token" = ["storage.archive.purge"])),

@@ -115,11 +115,11 @@ pub enum ArchiveCommand {
     Promote(PromoteArchive),
     /// Return an archive to its former home after a promotion in place, with all backups
     Failback(FailBackArchive),
-    /// Permanently delete an archive that is cold, expired, missing or lost
+    /// Permanently delete an archive that is cold, expired, missing, lost, or replaced by its mirror
     Purge {
         #[command(flatten)]
         archive: ArchiveReference,
-        /// Delete a restic repository although its device was deactivated within the delay of the trash; this is recorded
+        /// Delete a restic repository although the delay of the trash protects it; this is recorded
         #[arg(long)]
         without_delay: bool,
         #[command(flatten)]

@@ -768,9 +768,10 @@ catalogue! {
     },
     SnapshotsVanished = "snapshots_vanished" => Entry {
         name: "Snapshots vanished",
-        text: "Snapshots of OWNER have vanished",
-        cause: "A repository lacks snapshots that no client has deleted, as when its server returns to an older state as a whole.",
-        effects: "These snapshots cannot be restored. Other archives of the server may have lost their newest objects too.",
+        text: "Backup data of OWNER has vanished",
+        cause: "A repository lacks changes that its server has reported, as when the machine returns to an older state as a whole.",
+        effects: "The newest snapshots can be gone or incomplete, and a rollback can be undone. Other archives of the server may have \
+                  lost their newest objects too. No trash and no former mirror of the archive expires until the alert is acknowledged.",
         remedy: &[
             Step::manual("If a newer state of the machine exists, return to it. A mirror brings back the snapshots that it has.")
                 .with("bursar archive show ARCHIVE"),
@@ -782,7 +783,7 @@ catalogue! {
     },
     FailbackNeeded = "failback_needed" => Entry {
         name: "Failback needed",
-        text: "Archives lack the backups since their promotion: NAME",
+        text: "Former homes lack the backups made since the promotion: NAME",
         cause: "Mirrors have taken over in place, and the former homes are readable again.",
         effects: "The backups of each device are split between two archives, and the newest ones may have only one copy.",
         remedy: &[Step::checked(Check::Ended, "Join the two archives of each device. The alert ends when the homes have all backups.")

@@ -35,7 +35,7 @@ pub fn can_advance(state: &State, archive: &Archive, now: Timestamp) -> bool {
         Status::Lost { .. } => is_due && !mirror::awaits_promotion(state, archive),
         _ if store_point::is_retired(state, archive.home.store_point) => true,
         Status::Expired { .. } => {
-            let is_wanted = archive.is_mirror() && !mirror::is_spare(state, archive);
+            let is_wanted = archive.is_mirror() && !mirror::can_be_deleted(state, archive);
             is_due
                 && !is_wanted
                 && store_point::is_online(state, archive.home.store_point)
@@ -108,7 +108,7 @@ pub(crate) fn purge_now(draft: &mut Draft<'_>, id: ArchiveId) -> Outcome {
             return Ok(Reply::removed(id));
         }
         Status::Cold { .. } | Status::Expired { .. } => {}
-        Status::Active if is_gone => {}
+        Status::Active if is_gone || mirror::failback::is_replaced(state, &archive) => {}
         // Its source gets a new one.
         Status::Active if archive.is_mirror() && archive.damage.is_some() && !mirror::may_be_last_copy(state, &archive) => {}
         Status::Active if mirror::source_of(state, &archive).is_some_and(|source| source.damage == Some(Damage::Missing)) => {}

@@ -12,7 +12,7 @@ impl fmt::Display for Command {
             Self::Place { mirrors } => write!(f, "place mirrors ({})", mirrors.len()),
             Self::Review { archives, .. } => write!(f, "review mirrored archives ({})", archives.len()),
             Self::Record { destination, findings } => write!(f, "record for {destination}: {findings}"),
-            Self::FailBack { archive } => write!(f, "fail {archive} back"),
+            Self::FailBack { archive } => write!(f, "fail back {archive}"),
             Self::Promote { archive, target: Target::InPlace } => write!(f, "promote the mirror of {archive} in place"),
             Self::Promote { archive, target: Target::StorePoint(target) } => {
                 write!(f, "rebuild {archive} from its mirror on {target}")

@@ -10,6 +10,8 @@
 //!
 //! The server of the successor seals it before it stores the link that lets the home read it. So the home gets every write that
 //! was acknowledged there, whatever terms or tickets were still in force.
+//!
+//! Another promotion in place cancels a failback that cannot end, for example because the home has no room.
 
 use std::fmt;
 
@@ -18,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     access::{Place, Required, check_required},
     alert,
-    archive::{self, Archive, Generation, Status},
+    archive::{self, ARCHIVES_PER_DEVICE_MAX, Archive, Generation, Status},
     decision::{Outcome, Reply},
     draft::Draft,
     ids::ArchiveGuid,
@@ -31,18 +33,29 @@ use crate::{
     unknown_copy,
 };
 
-use super::{Event, Mirror, all_of, emit, review};
+use super::{Event, Mirror, all_of, emit, is_intact, review, source_of};
 
 /// A mirror skips a GUID only while an earlier mirror of its source still has it, so it has one of the first few.
 const GUIDS_MAX: usize = 8;
 
 /// What a mirror was when it took over.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Takeover {
     pub source: ArchiveGuid,
     /// The credentials up to this ID are signed for the name of the mirror.
     pub last_credential: u32,
+    /// The archives from which the source had taken over in its turn, the latest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier_sources: Vec<ArchiveGuid>,
+}
+
+impl Takeover {
+    /// The latest of its sources that is neither lost nor deleted.
+    fn remaining_source(&self, state: &State) -> Option<ArchiveGuid> {
+        let mut sources = std::iter::once(&self.source).chain(&self.earlier_sources).copied();
+        sources.find(|guid| archive::with_guid(state, *guid).is_some_and(|row| row.status.is_stored()))
+    }
 }
 
 /// Why an archive cannot fail back.
@@ -64,13 +77,13 @@ impl Archive {
     }
 
     /// A promotion below feature level 7 has left no record, but the GUID of a mirror follows from that of its source.
-    fn succeeds(&self, former: &Self) -> bool {
+    fn succeeds(&self, state: &State, former: &Self) -> bool {
         let is_comparable = self.destination != former.destination && self.repository.is_some() == former.repository.is_some();
         if !is_comparable || !self.may_have_taken_over() || former.is_mirror() || !former.status.is_stored() {
             return false;
         }
         match &self.takeover {
-            Some(takeover) => takeover.source == former.guid,
+            Some(takeover) => takeover.remaining_source(state) == Some(former.guid),
             None => review::guids(former.guid, self.destination).take(GUIDS_MAX).any(|guid| guid == self.guid),
         }
     }
@@ -83,11 +96,23 @@ impl Archive {
 
 /// The former mirror of an archive that has taken over from it.
 pub fn successor<'s>(state: &'s State, former: &Archive) -> Option<&'s Archive> {
-    archive::of_device(state, former.device).find(|row| row.succeeds(former))
+    archive::of_device(state, former.device).find(|row| row.status.is_stored() && row.succeeds(state, former))
 }
 
-pub(crate) fn predecessor<'s>(state: &'s State, successor: &Archive) -> Option<&'s Archive> {
-    archive::of_device(state, successor.device).find(|row| successor.succeeds(row))
+fn predecessor<'s>(state: &'s State, successor: &Archive) -> Option<&'s Archive> {
+    archive::of_device(state, successor.device).find(|row| successor.succeeds(state, row))
+}
+
+/// The archives from which one has taken over, directly or through others. The latest is first.
+pub(crate) fn predecessors<'s>(state: &'s State, successor: &Archive) -> impl Iterator<Item = &'s Archive> + use<'s> {
+    std::iter::successors(predecessor(state, successor), |row| predecessor(state, row)).take(ARCHIVES_PER_DEVICE_MAX as usize)
+}
+
+/// Whether an operator can purge an active archive instead of failing back: its device uses an intact successor.
+pub(crate) fn is_replaced(state: &State, former: &Archive) -> bool {
+    let mut credentials = former.repository.iter().flat_map(|repository| &repository.credentials);
+    let is_in_use = credentials.any(|credential| credential.access.can_add());
+    state.level() >= Level::SEVENTH && !is_in_use && successor(state, former).is_some_and(|live| is_intact(state, live))
 }
 
 /// The mirror whose history an archive is taking back.
@@ -99,7 +124,7 @@ pub fn running_from<'s>(state: &'s State, source: &Archive) -> Option<&'s Archiv
 pub(crate) fn awaited(state: &State) -> impl Iterator<Item = &Archive> {
     let needed = archive::possible_successors(state).filter_map(|row| predecessor(state, row));
     let handing_back = archive::with_mirroring(state).filter(|row| row.hands_back().is_some());
-    let running = handing_back.filter_map(|row| super::source_of(state, row));
+    let running = handing_back.filter_map(|row| source_of(state, row));
     needed.chain(running).filter(|row| state.level() >= Level::SEVENTH && row.status == Status::Active && row.is_available(state))
 }
 
@@ -138,6 +163,10 @@ pub(super) fn start(draft: &mut Draft<'_>, id: ArchiveId) -> Outcome {
     for permission in [Permission::ArchivePurge, Permission::DeviceRestore] {
         check_required(state, actor, &Required::permission(permission, Place::of_destination(state, live.destination)))?;
     }
+    // They expire afterwards.
+    for mirror in all_of(state, &former).chain(all_of(state, &live)) {
+        check_required(state, actor, &Required::permission(Permission::ArchivePurge, state.place_of(mirror.id.into())))?;
+    }
     // A mirror is deleted with its source, whose period can be the shorter one.
     if former.status != Status::Active {
         return Err(Rejection::DeviceDeactivated { device: former.device });
@@ -170,12 +199,12 @@ pub(super) fn end(draft: &mut Draft<'_>, id: ArchiveId, mirror: ArchiveId) {
 
 /// Call it while the archive is still a mirror.
 pub(super) fn note_takeover(state: &mut State, id: ArchiveId) {
-    if state.level() >= Level::SEVENTH {
-        state.tables.change_archive(id, |row| {
-            let last_credential = row.repository.as_ref().map_or(0, |repository| repository.last_credential);
-            row.takeover = row.as_mirror.as_ref().map(|mirror| Box::new(Takeover { source: mirror.source, last_credential }));
-        });
-    }
+    let Some(row) = state.archives().get(id).filter(|_| state.level() >= Level::SEVENTH) else { return };
+    let Some(source) = row.as_mirror.as_ref().map(|mirror| mirror.source) else { return };
+    let last_credential = row.repository.as_ref().map_or(0, |repository| repository.last_credential);
+    let earlier = source_of(state, row).into_iter().flat_map(|source| predecessors(state, source));
+    let takeover = Takeover { source, last_credential, earlier_sources: earlier.map(|row| row.guid).collect() };
+    state.tables.change_archive(id, |row| row.takeover = Some(Box::new(takeover)));
 }
 
 pub(super) fn started(state: &mut State, id: ArchiveId, mirror: ArchiveId, seal: Generation, stamp: Stamp) {
@@ -192,10 +221,22 @@ pub(super) fn started(state: &mut State, id: ArchiveId, mirror: ArchiveId, seal:
 }
 
 pub(super) fn ended(state: &mut State, id: ArchiveId, mirror: ArchiveId, stamp: Stamp) {
-    let Some(source) = state.archives().get(id).map(|row| row.guid) else { return };
+    let Some(home) = state.archives().get(id) else { return };
     let Some(row) = state.archives().get(mirror) else { return };
-    // The successor's own mirrors were kept without a source. Now that the home has their objects, they expire as its former mirrors.
-    for changed in Vec::from_iter(all_of(state, row).map(|row| row.id).chain([mirror])) {
+    let source = home.guid;
+    let of_stale_home = Vec::from_iter(all_of(state, home).map(|row| row.id).filter(|other| *other != mirror));
+    let of_successor = Vec::from_iter(all_of(state, row).map(|row| row.id));
+    // They lack all backups of the outage, so they must neither win a promotion nor let the successor expire.
+    for changed in of_stale_home {
+        archive::change(state, changed, stamp, |row| {
+            if let Some(mirror) = &mut row.as_mirror {
+                mirror.is_complete = false;
+                mirror.behind_since.get_or_insert(stamp.at);
+            }
+        });
+    }
+    // They were kept without a source. Now that the home has their objects, they expire as its former mirrors.
+    for changed in of_successor.into_iter().chain([mirror]) {
         archive::change(state, changed, stamp, |row| {
             if let Some(mirror) = &mut row.as_mirror {
                 mirror.source = source;
@@ -216,7 +257,9 @@ impl Obstacle {
             Self::HomeUnavailable => "Bring its store point online first.",
             Self::SuccessorUnavailable => "Bring the store point of that archive online first.",
             Self::SuccessorSuperseded => "Complete the failback of that archive first.",
-            Self::Busy => "Try again when that has ended. A merge waits for the copies in `bursar archive copies`.",
+            Self::Busy => {
+                "Check both with `bursar archive show`, and try again. A merge waits for the copies in `bursar archive copies`."
+            }
         }
     }
 }
@@ -228,7 +271,7 @@ impl fmt::Display for Obstacle {
             Self::HomeUnavailable => "its home is offline or missing",
             Self::SuccessorUnavailable => "the archive that has taken over is offline or missing",
             Self::SuccessorSuperseded => "the archive that has taken over was itself replaced by its mirror",
-            Self::Busy => "one of the two archives is being promoted, repaired, merged or rolled back",
+            Self::Busy => "a server has yet to finish a promotion, survey, repair, merge or rollback for one of the two archives",
         })
     }
 }

@@ -55,7 +55,7 @@ pub enum Role {
     TakingBack {
         seal: Generation,
     },
-    /// That mirror. Its server seals it before it stores the link. It does not follow its source yet.
+    /// The mirror in a failback. Its server seals it before it stores the link. It does not follow its source yet.
     HandingBack {
         seal: Generation,
     },

@@ -80,7 +80,7 @@ pub fn awaits_promotion(state: &State, archive: &Archive) -> bool {
 
 /// The best store point of the archive's destination. In place if that has no server online, as after the loss of its site.
 pub fn default_target(state: &State, archive: &Archive) -> Result<Target, Rejection> {
-    let mirror = checked_mirror(state, archive)?;
+    let mirror = checked_mirror(state, archive, None)?;
     let has_server = destination::servers(state, archive.destination).any(|row| row.condition == server::Condition::Online);
     if archive.is_mirror() || !has_server {
         return Ok(Target::InPlace);
@@ -88,13 +88,15 @@ pub fn default_target(state: &State, archive: &Archive) -> Result<Target, Reject
     placement::choose_for(state, archive.destination, mirror.size.bytes).map(|chosen| Target::StorePoint(chosen.store_point))
 }
 
-fn checked_mirror<'s>(state: &'s State, archive: &'s Archive) -> Result<&'s Archive, Rejection> {
+/// Only an explicit promotion in place cancels a failback.
+fn checked_mirror<'s>(state: &'s State, archive: &'s Archive, target: Option<Target>) -> Result<&'s Archive, Rejection> {
     let refusal = |obstacle| Rejection::CannotPromote { archive: archive.id, obstacle };
     if matches!(archive.status, Status::Creating | Status::Deleting) {
         return Err(Rejection::ArchiveUnavailable { archive: archive.id });
     }
     let source = if archive.is_mirror() { source_of(state, archive) } else { Some(archive) };
-    if source.is_some_and(|source| source.is_available(state)) {
+    let cancels_failback = target == Some(Target::InPlace) && promotable(state, archive).and_then(Archive::hands_back).is_some();
+    if source.is_some_and(|source| source.is_available(state)) && !cancels_failback {
         return Err(refusal(Obstacle::HomeReadable));
     }
     let mirror = promotable(state, archive).ok_or(refusal(Obstacle::NoMirror))?;
@@ -104,7 +106,7 @@ fn checked_mirror<'s>(state: &'s State, archive: &'s Archive) -> Result<&'s Arch
 pub(super) fn promote(draft: &mut Draft<'_>, id: ArchiveId, target: Target) -> Outcome {
     let state = draft.state();
     let archive = archive::existing(state, id)?.clone();
-    let mirror = checked_mirror(state, &archive)?.clone();
+    let mirror = checked_mirror(state, &archive, Some(target))?.clone();
     match target {
         Target::InPlace => take_over(draft, id, &mirror),
         Target::StorePoint(_) if archive.is_mirror() => {

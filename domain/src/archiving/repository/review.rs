@@ -15,7 +15,7 @@ use crate::{
     time::Timestamp,
 };
 
-use super::{BackupPolicy, Event, Repository, correction, emit, find, refresh_terms, terms};
+use super::{BackupPolicy, Event, Repository, correction, emit, find, has_lost_changes, refresh_terms, terms};
 
 /// The repositories that [`archive::Command::Review`] would change at `now`.
 pub fn due_for_review(state: &State, now: Timestamp) -> impl Iterator<Item = ArchiveId> {
@@ -55,8 +55,9 @@ fn due_horizon(state: &State, archive: &Archive, repository: &Repository, now: T
         mirror::may_be_last_copy(state, archive) || source.is_some_and(|source| source.trash.is_held || source.rollback.is_some())
     };
     let horizon = repository.trash.due_horizon(now)?;
-    let is_needed =
-        repository.rollback.is_some() || is_needed_by_source() || mirror::failback::running_from(state, archive).is_some();
+    // The snapshots that it lacks can need packs in its trash.
+    let lacks_snapshots = mirror::failback::running_from(state, archive).is_some() || has_lost_changes(state, archive);
+    let is_needed = repository.rollback.is_some() || is_needed_by_source() || lacks_snapshots;
     (archive.status.is_stored() && !is_needed).then_some(horizon)
 }
 

@@ -7,14 +7,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::{cursor::Epoch, draft::Draft, level::Level, mirror::failback, nouns::ArchiveId};
 
-use super::{CREDENTIALS_MAX, Credential, DeviceFiles, Event, Repository, Restriction, credentials, emit, find, next_cursor};
+use super::{
+    CREDENTIALS_MAX, Credential, DeviceFiles, Event, Repository, Restriction, credentials, emit, find, next_cursor, restriction,
+};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SetAside {
     pub credential: Credential,
     pub files: Option<DeviceFiles>,
-    /// That of the promotion.
+    /// The epoch of the promotion.
     pub epoch: Epoch,
 }
 
@@ -40,6 +42,7 @@ pub(crate) fn reinstate_credentials(draft: &mut Draft<'_>, id: ArchiveId) {
     let room = (CREDENTIALS_MAX as usize).saturating_sub(repository.credentials.len());
     // A restored ledger can have recovered one from the home.
     let is_missing = |kept: &&SetAside| repository.credentials.iter().all(|valid| valid.secret != kept.credential.secret);
+    let has_earlier_runs = !repository.locks.is_empty();
     let mut credentials = Vec::new();
     for kept in repository.set_aside.iter().filter(is_missing).take(room) {
         // A run from before the promotion can rely on packs that were pruned at the successor.
@@ -53,6 +56,9 @@ pub(crate) fn reinstate_credentials(draft: &mut Draft<'_>, id: ArchiveId) {
         emit(draft, id, Event::CredentialNeeded);
     } else {
         emit(draft, id, Event::CredentialsReinstated { credentials });
+    }
+    if has_earlier_runs {
+        restriction::restrict(draft, id, Restriction::EarlierRuns, |credential| credential.access.can_add());
     }
 }
 
@@ -69,8 +75,7 @@ pub(super) fn discard(draft: &mut Draft<'_>, id: ArchiveId, selects: impl Fn(u32
 pub(super) fn discard_all(draft: &mut Draft<'_>, id: ArchiveId) {
     let state = draft.state();
     let Some((archive, _)) = find(state, id) else { return };
-    let line = std::iter::successors(Some(archive), |row| failback::predecessor(state, row));
-    for id in Vec::from_iter(line.take(crate::archive::ARCHIVES_PER_DEVICE_MAX as usize).map(|row| row.id)) {
+    for id in Vec::from_iter(failback::predecessors(state, archive).map(|row| row.id).chain([id])) {
         discard(draft, id, |_| true);
     }
 }

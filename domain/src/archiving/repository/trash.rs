@@ -144,9 +144,14 @@ pub(super) fn check_time(id: ArchiveId, repository: &Repository, time: Timestamp
 
 pub(super) fn roll_back(draft: &mut Draft<'_>, id: ArchiveId, to: Timestamp) -> Result<(), Rejection> {
     let now = draft.now();
-    let (archive, repository) = existing(draft.state(), id)?;
+    let state = draft.state();
+    let (archive, repository) = existing(state, id)?;
     if !archive.status.is_stored() {
         return Err(Rejection::ArchiveUnavailable { archive: id });
+    }
+    // It would cover only the backups that the home has taken so far.
+    if mirror::failback::running_from(state, archive).is_some() {
+        return Err(Rejection::FailbackRunning { archive: id });
     }
     match repository.rollback {
         Some(running) if running.to == to => return Ok(()),
@@ -186,6 +191,7 @@ pub(crate) fn protected_until(state: &State, archive: &Archive, now: Timestamp) 
         }
         Status::Cold { .. } | Status::Expired { .. } => trash.protected_until.filter(|until| *until > now),
         Status::Lost { until } if has_leftover => Some(until),
+        Status::Active if mirror::failback::is_replaced(state, archive) => Some(trash.protection_end(state, archive, now)),
         Status::Active if has_leftover && archive.damage == Some(Damage::Missing) => {
             Some(trash.protection_end(state, archive, now))
         }

@@ -35,6 +35,29 @@ pub struct Usage {
     pub needed_quota: Option<u64>,
     /// When the first configuration arrived, also if it is in the trash. restic finds no repository before that time.
     pub initialized: Option<Timestamp>,
+    /// `None` unless the copy has an intact journal. From feature level 7 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub head: Option<JournalHead>,
+}
+
+/// How far the journal of a copy has come. A *run* is a series of changes by one process, and its numbers continue those of the
+/// run before it.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct JournalHead {
+    pub run: u32,
+    /// The last number of that run.
+    pub number: u64,
+    /// The highest number of all other runs.
+    pub earlier_number: u64,
+}
+
+impl JournalHead {
+    /// A journal never loses a run or a number, so it has then returned to an older state.
+    const fn lacks(self, former: Self) -> bool {
+        former.number > if self.run == former.run { self.number } else { self.earlier_number }
+    }
 }
 
 /// The copy that a report of the usage is about, and the epoch in which the ledger has got it.
@@ -56,6 +79,7 @@ impl Usage {
         mass_deletion: None,
         needed_quota: None,
         initialized: None,
+        head: None,
     };
 }
 
@@ -79,7 +103,7 @@ pub(crate) fn record_usage(draft: &mut Draft<'_>, id: ArchiveId, mut usage: Usag
     let is_new = !trash.is_held || usage.mass_deletion > former.mass_deletion;
     // The hold of its source covers a mirror.
     let must_hold = is_new && !archive.is_mirror() && usage.mass_deletion > Some(trash.accepted_until);
-    let have_vanished = have_snapshots_vanished(state, archive, repository, usage, now);
+    let loss = unexplained_loss(state, archive, repository, usage, now);
     if usage != former || batch.is_some() {
         emit(draft, id, Event::Measured { usage, batch });
         // Only the leader says that a backup is late: the ledger time can be ahead of all clocks.
@@ -88,17 +112,33 @@ pub(crate) fn record_usage(draft: &mut Draft<'_>, id: ArchiveId, mut usage: Usag
     if must_hold {
         emit(draft, id, Event::TrashHeld);
     }
-    if have_vanished {
-        let detail = format!("its server had {}, and has {} now", former.snapshots, usage.snapshots);
+    if let Some(detail) = loss {
         alert::raise_incident(draft, Kind::SnapshotsVanished, id.into(), Reason::NotDeleted, &detail);
     }
 }
 
-/// Whether the home lacks snapshots that it has reported, and that were neither deleted nor given up. A machine that returns to an
-/// older state as a whole has no record of its loss, so only the ledger can notice it.
-fn have_snapshots_vanished(state: &State, archive: &Archive, repository: &Repository, usage: Usage, now: Timestamp) -> bool {
+/// Whether the home has lost changes that it had reported, and no operator has acknowledged that yet.
+pub(crate) fn has_lost_changes(state: &State, archive: &Archive) -> bool {
+    state.alerts().find(&(Kind::SnapshotsVanished, archive.id.into())).is_some_and(|alert| alert.is_firing())
+}
+
+/// Describes what the home lacks since its last report. A machine that returns to an older state as a whole has no record of its
+/// loss, so only the ledger can notice it.
+fn unexplained_loss(state: &State, archive: &Archive, repository: &Repository, usage: Usage, now: Timestamp) -> Option<String> {
     let former = repository.usage;
-    let is_comparable = repository.measured_by == Some(Reporter { copy: archive.home.copy, epoch: state.epoch() });
+    if archive.is_mirror() || repository.measured_by != Some(Reporter { copy: archive.home.copy, epoch: state.epoch() }) {
+        return None;
+    }
+    if have_snapshots_vanished(state, repository, usage, now) {
+        return Some(format!("the number of snapshots has gone from {} to {}", former.snapshots, usage.snapshots));
+    }
+    usage.head?.lacks(former.head?).then(|| "its server has returned to an older state".to_owned())
+}
+
+/// Whether snapshots are gone that were neither deleted nor given up. The heads miss that if the copy had no journal yet, or if a
+/// resumed virtual machine has repeated its numbers.
+fn have_snapshots_vanished(state: &State, repository: &Repository, usage: Usage, now: Timestamp) -> bool {
+    let former = repository.usage;
     let may_be_given_up =
         repository.acceptance.is_some() || repository.loss.is_some_and(|loss| former.last_snapshot <= Some(loss.until));
     // A deletion is never earlier than the arrival of its object.
@@ -107,5 +147,5 @@ fn have_snapshots_vanished(state: &State, archive: &Archive, repository: &Reposi
     let was_corrected = state.level() >= Level::SEVENTH && former.last_snapshot > Some(now);
     let are_fewer =
         (latest_change < former.last_snapshot && !was_corrected) || (usage.snapshots < former.snapshots && !has_deleted);
-    are_fewer && is_comparable && !may_be_given_up && !archive.is_mirror()
+    are_fewer && !may_be_given_up
 }

@@ -104,6 +104,7 @@ impl Rejection {
         "second_factor_required",
         "repair_possible",
         "cannot_fail_back",
+        "failback_running",
     ];
 
     pub const fn code(&self) -> &'static str {
@@ -191,6 +192,7 @@ impl Rejection {
             Self::SecondFactorRequired => "second_factor_required",
             Self::RepairPossible { .. } => "repair_possible",
             Self::CannotFailBack { .. } => "cannot_fail_back",
+            Self::FailbackRunning { .. } => "failback_running",
         }
     }
 
@@ -270,6 +272,7 @@ impl Rejection {
             | Self::MirrorRemains { .. }
             | Self::CannotPromote { .. }
             | Self::CannotFailBack { .. }
+            | Self::FailbackRunning { .. }
             | Self::OutsideTrash { .. }
             | Self::TrashDelay { .. }
             | Self::RepairPossible { .. }

@@ -119,7 +119,8 @@ impl fmt::Display for Rejection {
             Self::IsMirror { archive } => write!(f, "{archive} is a mirror, which can only be restored"),
             Self::MirrorRemains { archive } => write!(f, "the home of {archive} is lost, but its mirror still has the backups"),
             Self::CannotPromote { archive, obstacle } => write!(f, "cannot promote {archive}: {obstacle}"),
-            Self::CannotFailBack { archive, obstacle } => write!(f, "cannot fail {archive} back: {obstacle}"),
+            Self::CannotFailBack { archive, obstacle } => write!(f, "cannot fail back {archive}: {obstacle}"),
+            Self::FailbackRunning { archive } => write!(f, "{archive} is still taking the backups of its successor"),
             Self::OutsideTrash { archive, time, latest, .. } if time > latest => {
                 write!(f, "{archive} has no state at {time:#}: it is only {latest:#}")
             }

@@ -148,13 +148,14 @@ impl Rejection {
             }
             Self::CannotPromote { obstacle, .. } => obstacle.remedy(),
             Self::CannotFailBack { obstacle, .. } => obstacle.remedy(),
+            Self::FailbackRunning { .. } => "Wait for the end with `bursar archive failback ARCHIVE --wait`, and try again.",
             Self::RollbackRunning { .. } => {
                 "Wait until its server has finished the rollback. `bursar archive show` has the state."
             }
             Self::OutsideTrash { .. } => "Choose a time in the past that the trash still covers, and check its time zone.",
             Self::TrashDelay { .. } => {
-                "Wait until then, or override the delay with `bursar archive purge --without-delay`. If the archive is missing, \
-                 the delay does not end: adopt its leftover copy."
+                "Wait until then, or override the delay with `bursar archive purge --without-delay`. The delay does not end for \
+                 a former home that has a successor, nor for a missing archive: adopt its leftover copy."
             }
             Self::RepairPossible { .. } => {
                 "Bring the other copy back, and wait for the repair from it. To give the objects up now, also in a mirror, use \

@@ -2,14 +2,14 @@
 
 use bursar_domain::{
     Actor, ArchiveId, Duty, ObjectRef, ServerId, StorePointId, Timestamp,
-    alert::{Kind, Reason},
+    alert::{self, Kind, Reason},
     alert_settings,
     archive::{DAY_MS, Damage, Report},
     channel::{self, Medium},
     invariants,
     mirror::Target,
     notification,
-    repository::{self, ClientReport, Healing, Loss, Terms, Usage},
+    repository::{self, ClientReport, Healing, JournalHead, Loss, Terms, Usage},
 };
 use bursar_testing::{ADMINISTRATOR, Fleet};
 
@@ -190,6 +190,50 @@ fn snapshots_vanish_unless_they_are_deleted() {
         fleet.report_usage(ARCHIVE, reported);
         assert_eq!(firing(&fleet, Kind::SnapshotsVanished, ARCHIVE).is_some(), have_vanished, "{reported:?}");
     }
+}
+
+const fn at_head(run: u32, number: u64, earlier_number: u64) -> Usage {
+    Usage { head: Some(JournalHead { run, number, earlier_number }), ..usage(3, 3_000) }
+}
+
+#[test]
+fn home_behind_its_reported_head_has_lost_changes() {
+    for (reported, is_behind) in [
+        (at_head(2, 20, 10), false),
+        (at_head(2, 21, 10), false),
+        (at_head(3, 21, 20), false),
+        // It has taken the history of a copy that has joined its own.
+        (at_head(3, 15, 20), false),
+        (usage(3, 3_000), false),
+        (at_head(2, 19, 10), true),
+        (at_head(1, 10, 0), true),
+        // The device has backed up since the machine has returned.
+        (at_head(3, 30, 19), true),
+    ] {
+        let mut fleet = three_snapshots();
+        fleet.report_usage(ARCHIVE, at_head(2, 20, 10));
+        fleet.report_usage(ARCHIVE, reported);
+        assert_eq!(firing(&fleet, Kind::SnapshotsVanished, ARCHIVE).is_some(), is_behind, "{reported:?}");
+    }
+}
+
+#[test]
+fn no_trash_expires_until_lost_changes_are_acknowledged() {
+    let mut fleet = with_mirror(three_snapshots());
+    let copies = [ARCHIVE, fleet.mirror_of(ARCHIVE)];
+    let deleted = Timestamp(3_500);
+    for id in copies {
+        fleet.report_usage(id, Usage { last_deletion: Some(deleted), ..at_head(1, 20, 0) });
+    }
+    fleet.report_usage(ARCHIVE, Usage { last_deletion: Some(deleted), ..at_head(1, 19, 0) });
+    fleet.wait_ms(400 * DAY_MS);
+    fleet.settle();
+    assert_eq!(copies.map(|id| fleet.repository(id).trash.horizon), [Timestamp(0); 2]);
+
+    let alerts = vec![fleet.state().alerts().find(&(Kind::SnapshotsVanished, ARCHIVE.into())).expect("the alert").id];
+    fleet.run(ADMINISTRATOR, alert::Command::Acknowledge { alerts, note: String::new(), unnoted_only: false });
+    fleet.settle();
+    assert_eq!(copies.map(|id| fleet.repository(id).trash.horizon), [deleted; 2]);
 }
 
 #[test]

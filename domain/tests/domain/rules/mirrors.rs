@@ -65,6 +65,11 @@ fn after_days(fleet: &mut Fleet, days: u64) {
     fleet.settle();
 }
 
+fn scrub(fleet: &mut Fleet, id: ArchiveId) {
+    let home = fleet.archive(id).home;
+    fleet.report(home.server, archive::Report::Verified { copy: home.copy });
+}
+
 fn abandon(fleet: &mut Fleet, store_point: StorePointId) {
     fleet.set_condition(store_point, MISSING);
     fleet.run(ADMINISTRATOR, store_point::Command::Abandon { store_point });
@@ -368,7 +373,21 @@ rules! {
         fleet.set_damage(ARCHIVE, None);
         after_days(&mut fleet, 400);
         assert!(exists(&fleet, MIRROR), "the period starts again");
+        scrub(&mut fleet, ARCHIVE);
         after_days(&mut fleet, 21);
+        assert!(!exists(&fleet, MIRROR));
+    }
+
+    fn expired_mirror_stays_until_the_home_is_read_back() {
+        let mut fleet = a_mirrored_archive();
+        scrub(&mut fleet, ARCHIVE);
+        after_days(&mut fleet, 1);
+        set_target(&mut fleet, None);
+        fleet.settle();
+        after_days(&mut fleet, 400);
+        assert!(exists(&fleet, MIRROR));
+        scrub(&mut fleet, ARCHIVE);
+        fleet.settle();
         assert!(!exists(&fleet, MIRROR));
     }
 

@@ -178,7 +178,7 @@ fn refusal(restriction: Restriction) -> ArchiveRefusal {
     Code::AccessDenied.because(if restriction.suspends() {
         format!("the credential is {restriction}. An operator can resume it. Restores work with --no-lock")
     } else {
-        "this run began before the repository was rebuilt from its mirror, or takes no lock. Start it again".to_owned()
+        "this run began before the mirror of the repository was promoted, or takes no lock. Start it again".to_owned()
     })
 }
 

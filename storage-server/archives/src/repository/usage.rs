@@ -37,6 +37,7 @@ impl Catalogue {
             mass_deletion: self.last_mass_deletion(accepted_until),
             needed_quota,
             initialized: self.of_kind(ObjectKind::Config).map(Object::arrived).min(),
+            head: None,
         }
     }
 

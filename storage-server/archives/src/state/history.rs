@@ -14,7 +14,7 @@ use std::{
     ops::RangeInclusive,
 };
 
-use bursar_domain::Timestamp;
+use bursar_domain::{Timestamp, repository::JournalHead};
 use serde::{Deserialize, Serialize};
 
 use super::Stored;
@@ -133,6 +133,15 @@ impl History {
             _ => None,
         });
         self.runs.get(&position.run) >= Some(&position.number) && namesake.is_none_or(|known| known == position)
+    }
+
+    /// A summary of the runs, of a fixed size. `None` before the first position.
+    pub(crate) fn reported_head(&self) -> Option<JournalHead> {
+        let run = self.head.position?.run;
+        let others = self.runs.iter().filter(|(id, _)| **id != run);
+        let earlier_number = others.map(|(_, last)| *last).max().unwrap_or(0);
+        // The ID is random, and clients in JavaScript would round a longer one.
+        Some(JournalHead { run: run as u32, number: *self.runs.get(&run)?, earlier_number })
     }
 
     /// The uploads that have changed since a position. `None` unless it is recent.

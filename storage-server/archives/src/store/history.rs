@@ -8,13 +8,13 @@ use std::{
 use bursar_domain::{
     Timestamp,
     archive::CopyId,
-    repository::{Correction, Terms},
+    repository::{Correction, JournalHead, Terms},
 };
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectKey};
 use tracing::info;
 
 use super::{ArchiveStore, Edit, LockedCopy, inventories::Writer};
-use crate::state::{Change, Fact, Head, History, Object, Periods, Position, Rollback, State, Stored};
+use crate::state::{Change, Fact, Head, History, Object, Periods, Position, Rollback, State, Stored, lost_records};
 
 impl ArchiveStore {
     /// `None` if the copy has no journal.
@@ -83,6 +83,12 @@ impl LockedCopy<'_> {
         }
         self.store.note_usage(self.id);
         Ok(())
+    }
+
+    /// What the ledger may expect of the copy from now on. A journal that has lost records is reported as damage instead.
+    pub(crate) fn durable_head(&self) -> Option<JournalHead> {
+        let is_durable = !self.writer.has_unsaved_findings && self.state.get(&lost_records()).is_none();
+        self.state.history().filter(|_| is_durable)?.reported_head()
     }
 
     /// For the procedures that read the trash from the names of files.

@@ -101,7 +101,9 @@ impl ArchiveStore {
 
     pub(crate) fn check_seal(&self, copy: CopyId, fence: Generation) -> Result<(), ArchiveRefusal> {
         if self.account(|accounts| accounts.seal(copy)) >= Some(fence) {
-            return Err(Code::ArchiveMoving.because(format!("a move has sealed archive {} against writes", copy.guid)));
+            return Err(
+                Code::ArchiveMoving.because(format!("a move or a failback has sealed archive {} against writes", copy.guid))
+            );
         }
         Ok(())
     }

@@ -3,7 +3,7 @@
 use bursar_domain::{
     Hash, Rejection, cluster, invariants,
     mirror::failback::Obstacle,
-    repository::{Presented, Restriction, Terms, lockout},
+    repository::{ClientReport, Presented, Restriction, Terms, lockout},
 };
 
 use super::*;
@@ -171,6 +171,7 @@ rules! {
         assert_eq!([ARCHIVE, MIRROR].map(|id| terms(&fleet, id).trash_horizon), [Timestamp(0); 2]);
         assert_eq!(further.map(|id| fleet.archive(id).status), [Status::Active; 2]);
         finish(&mut fleet);
+        scrub(&mut fleet, ARCHIVE);
         after_days(&mut fleet, 400);
         assert_eq!([ARCHIVE, MIRROR].map(|id| terms(&fleet, id).trash_horizon), [deleted; 2]);
         assert_eq!(Vec::from_iter(fleet.state().archives().iter().map(|row| row.id)), [ARCHIVE, MIRROR]);
@@ -189,6 +190,86 @@ rules! {
         start(&mut fleet);
         fleet.promote_and_return(ARCHIVE);
         assert!(terms(&fleet, MIRROR).accepts_backups && is_alerted(&fleet));
+    }
+
+    fn promotion_in_place_cancels_a_failback() {
+        let mut fleet = a_returned_repository();
+        start(&mut fleet);
+        when(&fleet, ADMINISTRATOR, Fleet::promotion(ARCHIVE, Target::StorePoint(TARGET))).refused("cannot_promote");
+        assert!(mirror::default_target(fleet.state(), fleet.archive(ARCHIVE)).is_err());
+        fleet.run(ADMINISTRATOR, Fleet::promotion(ARCHIVE, Target::InPlace));
+        fleet.settle();
+        assert_eq!(invariants::violations(fleet.state()), []);
+        assert!(terms(&fleet, MIRROR).accepts_backups && !terms(&fleet, ARCHIVE).refuses_deletions && is_alerted(&fleet));
+    }
+
+    fn mirror_of_the_stale_home_wins_no_promotion() {
+        let mut fleet = a_returned_repository();
+        fleet.catch_up(ARCHIVE, None);
+        set_target(&mut fleet, None);
+        start(&mut fleet);
+        finish(&mut fleet);
+        assert!(exists(&fleet, REDUNDANT));
+        assert_eq!(mirror::promotable(fleet.state(), fleet.archive(ARCHIVE)).map(|row| row.id), Some(MIRROR));
+    }
+
+    fn rollback_waits_for_the_end_of_the_failback() {
+        let mut fleet = a_returned_repository();
+        start(&mut fleet);
+        let rollback = Fleet::on_repository(ARCHIVE, repository::Command::RollBack { to: fleet.now });
+        when(&fleet, ADMINISTRATOR, rollback.clone()).refused("failback_running");
+        finish(&mut fleet);
+        fleet.run(ADMINISTRATOR, rollback);
+    }
+
+    fn run_from_before_the_outage_suspends_the_credentials() {
+        let mut fleet = a_returned_repository();
+        let home = fleet.archive(ARCHIVE).home;
+        fleet.report(home.server, archive::Report::Client(ClientReport::Locks { copy: home.copy, locks: vec![Hash::ZERO] }));
+        start(&mut fleet);
+        let terms = terms(&fleet, ARCHIVE);
+        assert_eq!(terms.credentials[0].restriction, Some(Restriction::EarlierRuns));
+        assert_eq!(terms.earlier_locks, [Hash::ZERO]);
+    }
+
+    fn operator_can_purge_the_former_home_instead() {
+        let mut fleet = a_returned_repository();
+        let purge = Fleet::on_repository(ARCHIVE, repository::Command::PurgeWithoutDelay);
+        when(&fleet, ADMINISTRATOR, archive::Command::Purge { archive: ARCHIVE }).refused("trash_delay");
+        fleet.set_damage(MIRROR, damage(1));
+        when(&fleet, ADMINISTRATOR, purge.clone()).refused("archive_in_use");
+        fleet.set_damage(MIRROR, None);
+        let mut issue = fleet.issuance(Holder::Device(DEVICE), SOURCE, Access::Backup);
+        if let archive::Command::IssueCredential(issuance) = &mut issue {
+            issuance.destination = Fleet::DESTINATION;
+        }
+        fleet.run(ADMINISTRATOR, issue);
+        when(&fleet, ADMINISTRATOR, purge.clone()).refused("archive_in_use");
+        fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, repository::Command::RevokeCredential { credential: 2 }));
+        fleet.run(ADMINISTRATOR, purge);
+        fleet.settle();
+        assert!(!is_alerted(&fleet));
+        assert_eq!(Vec::from_iter(fleet.state().archives().iter().map(|row| row.id)), [MIRROR]);
+    }
+
+    fn home_fails_back_from_the_successor_of_a_lost_successor() {
+        let mut fleet = a_returned_repository();
+        let third = fleet.add_destination();
+        let server = fleet.add_server(third);
+        fleet.add_store_point(server);
+        fleet.run(ADMINISTRATOR, Fleet::mirroring(Fleet::OFFSITE, Some(third)));
+        fleet.settle();
+        fleet.catch_up(MIRROR, None);
+        let last = fleet.mirror_of(MIRROR);
+        abandon(&mut fleet, REMOTE[0]);
+        fleet.settle();
+        fleet.run(ADMINISTRATOR, Fleet::promotion(MIRROR, Target::InPlace));
+        fleet.settle();
+        assert!(is_alerted(&fleet));
+        start(&mut fleet);
+        assert_eq!(fleet.mirror_of(ARCHIVE), last);
+        finish(&mut fleet);
+        assert!(!is_alerted(&fleet));
     }
 
     fn loss_of_the_successor_raises_an_alert() {

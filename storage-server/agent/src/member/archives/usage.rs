@@ -5,7 +5,10 @@
 use std::{collections::BTreeMap, convert::Infallible, time::Duration};
 
 use bursar_archives::ArchiveStore;
-use bursar_domain::archive::{CopyId, Report};
+use bursar_domain::{
+    Level,
+    archive::{CopyId, Report},
+};
 use tokio::time::{Instant, sleep_until};
 use tracing::debug;
 
@@ -49,6 +52,11 @@ pub(super) async fn run(archives: &Archives, store: &ArchiveStore) -> Infallible
 /// Returns `false` if it must be repeated.
 async fn report(archives: &Archives, store: &ArchiveStore, copy: CopyId) -> bool {
     let Some(terms) = archives.stores.terms.of_copy(copy) else { return true };
-    let reported = store.usage(&terms).await.map(|usage| archives.reports.queue(Report::Usage { copy, usage }));
+    // A restored ledger can be at a lower level than the journal, and the level is known only after a heartbeat.
+    archives.level.wait_for(Level::SIXTH).await;
+    let reported = store.usage(&terms).await.map(|mut usage| {
+        usage.head = usage.head.filter(|_| archives.level.get() >= Level::SEVENTH);
+        archives.reports.queue(Report::Usage { copy, usage });
+    });
     reported.inspect_err(|error| debug!(%copy, %error, "cannot measure a repository, retrying")).is_ok()
 }

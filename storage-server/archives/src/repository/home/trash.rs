@@ -66,7 +66,10 @@ impl ArchiveStore {
 
     pub async fn usage(&self, terms: &Terms) -> Result<Usage, ArchiveRefusal> {
         let accepted_until = terms.accepted_until;
-        self.in_copy(terms.home.copy, move |copy| Ok(copy.catalogue().usage(accepted_until, copy.session.needed_quota))).await
+        self.in_copy(terms.home.copy, move |copy| {
+            Ok(Usage { head: copy.durable_head(), ..copy.catalogue().usage(accepted_until, copy.session.needed_quota) })
+        })
+        .await
     }
 
     /// Verifies the objects that stay although another one with their key expires. That may be the last chance to repair them.
