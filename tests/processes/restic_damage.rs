@@ -484,7 +484,9 @@ async fn lost_pack_of_a_running_backup_raises_an_alert() {
     let bytes = before.repository.expect("a repository").used_bytes;
 
     revert_machine(&mut laptop, async |laptop| {
-        assert_eq!(laptop.raw("laptop").put("data", "the first pack").await.1, 200);
+        for kind in ["data", "locks"] {
+            assert_eq!(laptop.raw("laptop").put(kind, "of a long backup").await.1, 200);
+        }
         laptop.until_repository("the ledger has the pack", |repository| repository.used_bytes > bytes).await;
     })
     .await;

@@ -65,6 +65,7 @@ fn report(verb: &[&str], arguments: &Arguments, state: &State) -> Option<Report>
                 "deleted" => Report::Deleted { copy },
                 "measured" => Report::Size { copy, size },
                 "intact" => Report::Integrity { copy, damage: None },
+                "scrubbed" => Report::Verified { copy },
                 "damaged" => Report::Integrity { copy, damage: objects.or(Some(Damage::Missing)) },
                 _ => return None,
             }

@@ -226,7 +226,11 @@ fn moves_survive_a_leader_crash_at_every_step() {
     // Servers need some seconds to notice the power loss and to reconnect. A move must end before the next one is requested.
     const SLOWER: u64 = 4;
     let mut plan = plan_of_moves(STEPS + 2);
-    plan.operations.iter_mut().filter(|operation| operation.action == Action::MoveArchive).for_each(|it| it.at_ms *= SLOWER);
+    let moves = Vec::from_iter(plan.operations.extract_if(.., |operation| operation.action == Action::MoveArchive));
+    // A move can time out after the crash, so the home is unknown. The client skips the request that names it.
+    for planned in moves {
+        plan.operations.extend([1, 2].map(|subject| Operation { at_ms: planned.at_ms * SLOWER, subject, ..planned }));
+    }
     plan.duration_ms *= SLOWER;
     let crash = |step| crash_at((step + 2) * SLOWER * MOVE_MS - 1, "a1", "ledger.committed", step, Crash::PowerLoss);
     plan.faults = (1..=STEPS).map(crash).collect();

@@ -159,7 +159,9 @@ impl Gate {
             copy.session.has_deleted = false;
             copy.session.needed_quota = None;
         }
-        if matches!(key.kind, ObjectKind::Config | ObjectKind::Snapshots) {
+        // restic replaces its lock every five minutes. So the ledger also witnesses the packs of a long backup, with few reports.
+        let is_progress = key.kind == ObjectKind::Locks && copy.state().has_journal();
+        if is_progress || matches!(key.kind, ObjectKind::Config | ObjectKind::Snapshots) {
             self.store().note_usage(self.copy);
         }
         let stored = existing.unwrap_or_else(|| copy.new_file(key, &pass.terms, self.now()));
