@@ -33,6 +33,7 @@ mod release_keys;
 pub(crate) mod releases;
 mod retention;
 mod roles;
+mod safeguards;
 mod servers;
 mod sign_in_policy;
 mod site_tolerance;

@@ -39,6 +39,8 @@ mod release_history;
 mod repository_history;
 #[path = "../tests/common/retention_history.rs"]
 mod retention_history;
+#[path = "../tests/common/safeguard_history.rs"]
+mod safeguard_history;
 #[path = "../tests/common/sign_in_history.rs"]
 mod sign_in_history;
 #[path = "../tests/common/site_history.rs"]
@@ -57,7 +59,7 @@ use bursar_domain::{Actor, Command, Hash, Proposal, RequestId, Submission, Times
 use bursar_testing::Ledger;
 use corpus::{
     ADOPTION, ARCHIVES, BACKUPS, DEVICE_FILES, DEVICES, FAILBACK, FINALIZATION, FREE_SPACE, INTEGRATIONS, LOSSES, MIRRORS,
-    NOTIFICATIONS, RELEASES, REPOSITORIES, RETENTION, SIGN_IN, SITES, UPGRADES, USERS, folder, joined, summary,
+    NOTIFICATIONS, RELEASES, REPOSITORIES, RETENTION, SAFEGUARDS, SIGN_IN, SITES, UPGRADES, USERS, folder, joined, summary,
 };
 
 /// The time before the first command of a history.
@@ -91,6 +93,7 @@ fn main() -> io::Result<()> {
         (DEVICE_FILES, SECOND_MS, device_files_history::commands()),
         (LOSSES, SECOND_MS, loss_history::commands()),
         (FAILBACK, SECOND_MS, failback_history::commands()),
+        (SAFEGUARDS, SECOND_MS, safeguard_history::commands()),
     ];
     for ([proposed, journal, led_to], step_ms, commands) in histories {
         if [proposed, journal, led_to].iter().all(|file| !folder.join(file).exists()) {

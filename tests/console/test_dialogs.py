@@ -343,12 +343,14 @@ def adoption_cases(fleet):
 
 def repository_cases(fleet):
     contents.prepare_for_archives(fleet)
-    fleet.post("destinations", name="Other", site=DUBLIN)
+    other = fleet.post("destinations", name="Other", site=DUBLIN)["id"]
     group = fleet.post("device-groups", name="Laptops")["id"]
     certificate = fleet.get("cluster/certificates")["ca_certificate"].strip()
     settings = {"address": "localhost:4286", "trash_seconds": "7d", "ca_certificate": certificate}
     yield Case(f"edit-restic-settings?id={MAIN}", settings)
     yield Case(f"edit-restic-settings?id={MAIN}", {"address": ""})
+    yield Case(f"edit-restore-points?id={MAIN}", {"weeks": 9, "months": 12})
+    yield Case(f"edit-trash-lock?id={other}", {"locked": True})
     yield Case(f"edit-backup-policy?id={group}", {"quota_bytes": "5 GB", "warning_seconds": "2d", "critical_seconds": "9d"})
 
     # Reports of the server move the cursors between the dry run and the change.

@@ -212,10 +212,6 @@ async fn work_of_small_backups(objects: u64) -> Work {
     let mut large = LargeRepository::new().await;
     large.add_packs(objects).await;
     let mirror = large.mirror().await;
-    // After a long first copy, the next passes wait for up to a minute, and idle servers also read and write.
-    large.restart().await;
-    let vault = &large.laptop.vault;
-    until("the mirror is in sync again", async || vault.is_in_sync(1).await.then_some(())).await;
 
     let raw = large.laptop.raw("laptop");
     let before = Work::of(&large.laptop.vault.servers);

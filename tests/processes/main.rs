@@ -68,6 +68,7 @@ mod restic_faults;
 mod restic_history;
 mod restic_neighbours;
 mod restic_traps;
+mod restore_points;
 mod retention;
 mod servers_replaced;
 mod service_start;

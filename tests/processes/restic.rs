@@ -38,7 +38,9 @@ async fn page_works_as_written() {
     for credential in ["laptop-before", "laptop-new"] {
         assert_eq!(manual.shell.output_of(&restic(credential, "dump latest ~/Documents/letter")), "first\n", "{credential}");
     }
-    manual.run_section(PAGE, "Addresses");
+    for section in ["Restore points", "Lock the trash", "Addresses"] {
+        manual.run_section(PAGE, section);
+    }
 
     // The second snapshot is in the trash.
     let dump = "restic -r repository dump latest ~/Documents/letter && rm -r repository";

@@ -38,7 +38,7 @@ impl Laptop {
     }
 
     /// Takes the disk of the home away, and rebuilds the home from its mirror. Returns the ID of its store point.
-    async fn promote(&self) -> u64 {
+    pub async fn promote(&self) -> u64 {
         let lost = self.until_in_force().await.home.store_point;
         fs::rename(&self.vault.directories[&lost], self.path("away")).expect("the disk is taken away");
         until("the store point is offline", async || {

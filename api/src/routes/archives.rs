@@ -2,6 +2,7 @@
 
 mod credentials;
 mod failback;
+mod losses;
 mod placing;
 mod promotion;
 mod reference;
@@ -18,17 +19,13 @@ use bursar_domain::{
 use bursar_wire::{
     archives::{self, ArchiveIntegrity, PlaceArchive},
     mirrors::{ArchiveFailback, ArchiveMirror},
-    objects::NamedObject,
-    page::{Page, Warning},
+    page::Page,
     query::{ListQuery, ReadQuery},
     repositories::ArchiveFormat,
-    sizes,
     times::rfc3339,
-    wording::counted,
 };
 use utoipa_axum::{router::OpenApiRouter, routes};
 
-use super::unknown_copies::other_copies;
 use crate::{
     api::Service,
     auth::authentication::Caller,
@@ -166,9 +163,10 @@ async fn read_integrity(archive: ArchiveRef, read_request: ReadRequest<ReadQuery
 /// Delete an archive now that is cold, expired, missing, lost, or replaced by its mirror.
 ///
 /// This cannot be undone, and also deletes the leftover copies of its moves. A dry run names each other copy in a warning with the
-/// code `other_copy`, and each mirror, which is deleted too, with `mirror_deleted`. The code `last_copy` marks a mirror whose source
-/// cannot be read, and `data_lost` a former home whose mirror has taken over. A restic repository is refused with `trash_delay`
-/// until the delay of the trash has passed since its device was deactivated.
+/// code `other_copy`, and each mirror with `mirror_deleted`, or with `mirror_kept` if its own destination protects it longer. The code
+/// `repository_deleted` counts the backups of a repository, `last_copy` marks a mirror whose source cannot be read, and `data_lost` a
+/// former home whose mirror has taken over. A restic repository is refused with `trash_delay` until the delay of the trash has passed
+/// since its device was deactivated. Under the lock, it is refused with `trash_locked` until its restore points have ended, too.
 #[utoipa::path(post, path = "/api/v1/archives/{id}/purge", tag = "archives", operation_id = "purge_archive",
     params(("id" = String, Path, description = "The ID or the GUID of the archive.")),
     security(("token" = ["storage.archive.purge"])),
@@ -176,39 +174,6 @@ async fn read_integrity(archive: ArchiveRef, read_request: ReadRequest<ReadQuery
         (status = 204, description = "The archive was lost, and its record was removed.")))]
 async fn purge(State(service): State<Service>, archive: ArchiveRef, caller: Caller, Bodiless(call): Bodiless) -> HandlerResult {
     let id = archive.for_change(&service, caller, &call).await?;
-    let preview = |state: &domain::State, _: &[_]| purge_warnings(state, id);
+    let preview = |state: &domain::State, records: &[_]| losses::of_purge(state, id, records);
     service.change_with_preview(call, archives::purge(id), preview).await
-}
-
-fn purge_warnings(state: &domain::State, id: ArchiveId) -> Vec<Warning> {
-    let Some(archive) = state.archives().get(id) else { return Vec::new() };
-    let mirrors = mirror::all_of(state, archive).map(|row| {
-        let (destination, size) = (NamedObject::of(state, row.destination.into()), sizes::display(row.size.bytes));
-        let detail = format!("Its mirror in {destination} is deleted, too ({size}).");
-        Warning { code: "mirror_deleted".to_owned(), detail }
-    });
-    let has_source = mirror::source_of(state, archive).is_some_and(|source| source.is_home_readable(state));
-    let last_copy = (archive.is_mirror() && !has_source).then(|| Warning {
-        code: "last_copy".to_owned(),
-        detail: "The source of this mirror cannot be read, so the mirror may be the last copy of the backups.".to_owned(),
-    });
-    let replaced = mirror::failback::successor(state, archive).map(|live| {
-        let detail = format!(
-            "The backups that only this archive has are lost: it has {}, and its successor in {} has {}. \
-             `bursar archive failback` keeps the backups of both.",
-            contents(archive),
-            NamedObject::of(state, live.destination.into()),
-            contents(live),
-        );
-        Warning { code: "data_lost".to_owned(), detail }
-    });
-    other_copies(state, id, "is deleted, too").into_iter().chain(mirrors).chain(last_copy).chain(replaced).collect()
-}
-
-fn contents(archive: &Archive) -> String {
-    let count = match &archive.repository {
-        Some(repository) => counted(repository.usage.snapshots, "snapshot"),
-        None => counted(archive.size.objects, "object"),
-    };
-    format!("{count} ({})", sizes::display(archive.size.bytes))
 }

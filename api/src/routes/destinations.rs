@@ -18,6 +18,7 @@ use bursar_wire::{
     query::{ListQuery, ReadQuery},
     repositories::{ResticSettings, SetResticSettings, normalized_pem},
 };
+use serde::Serialize;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 use super::mirror_settings::visible_settings;
@@ -58,6 +59,7 @@ impl Resource for Destination {
             .routes(routes!(read, edit, remove))
             .routes(routes!(read_archive_policy, set_archive_policy))
             .routes(routes!(read_restic_settings, set_restic_settings))
+            .merge(super::safeguards::routes())
     }
 
     fn table(state: &domain::State) -> &Table<Self> {
@@ -189,9 +191,7 @@ async fn set_archive_policy(State(service): State<Service>, Id(id): Id, mutation
 }
 
 fn archive_policy(view: &View, id: DestinationId) -> Result<Representation, Failure> {
-    let destination = view.existing::<Destination>(id)?;
-    let changed = Cursor { epoch: view.epoch(), revision: destination.changed.revision };
-    Ok(Representation { body: response::encode(&ArchivePolicy::of(view, destination)), changed })
+    part(view, id, |destination| ArchivePolicy::of(view, destination))
 }
 
 /// Get the settings of a destination for restic.
@@ -248,7 +248,16 @@ fn own_ca_warning(
 }
 
 fn restic_settings(view: &View, id: DestinationId) -> Result<Representation, Failure> {
+    part(view, id, |destination| ResticSettings::of(view, destination))
+}
+
+/// A group of settings that has its own route, and the entity tag of its destination.
+pub(super) fn part<T: Serialize>(
+    view: &View,
+    id: DestinationId,
+    show: impl FnOnce(&Destination) -> T,
+) -> Result<Representation, Failure> {
     let destination = view.existing::<Destination>(id)?;
     let changed = Cursor { epoch: view.epoch(), revision: destination.changed.revision };
-    Ok(Representation { body: response::encode(&ResticSettings::of(view, destination)), changed })
+    Ok(Representation { body: response::encode(&show(destination)), changed })
 }

@@ -79,6 +79,8 @@ fn flag(pointer: &str) -> String {
         "/warning_seconds" => "--warn-after".into(),
         "/critical_seconds" => "--critical-after".into(),
         "/trash_seconds" => "--trash".into(),
+        "/weeks" => "the weeks of --restore-points".into(),
+        "/months" => "the months of --restore-points".into(),
         "/credential" => "the credential".into(),
         "/cleanup_delay_seconds" => "--cleanup-delay".into(),
         "/move_timeout_seconds" => "--move-timeout".into(),

@@ -23,7 +23,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     archive_move,
-    cluster::own_certificates::OwnCertificate,
     cursor::Cursor,
     decision::Outcome,
     draft::Draft,
@@ -33,9 +32,8 @@ use crate::{
     mirror::{self, IssuedLink, Mirror, Promotion, failback::Takeover},
     nouns::{ArchiveId, DestinationId, DeviceId, MoveId, ServerId, StorePointId},
     rejection::{Blocker, Rejection},
-    repository::{self, ClientReport, Issuance, Receipt, Repository, Usage},
+    repository::{self, Issuance, Repository},
     state::{Stamp, State, advance_past},
-    store_point::{Space, WriteObstacle},
     table::Row,
     text::Text,
     time::Timestamp,
@@ -48,12 +46,15 @@ pub use index::{
 };
 pub(crate) use index::{ArchiveIndex, of_key, possible_successors};
 pub use lifecycle::{ADVANCED_MAX, TASKS_MAX, can_advance};
-pub(crate) use lifecycle::{device_changed, epoch_started, forget, give_up, purge_now, store_point_abandoned};
+pub(crate) use lifecycle::{
+    check_may_purge_mirrors, device_changed, epoch_started, forget, give_up, is_deletion_blocked, purge_now,
+    store_point_abandoned,
+};
 pub(crate) use placing::place;
 pub use placing::{ARCHIVES_PER_DEVICE_MAX, PlacementReason, placed};
 pub use policy::{DAY_MS, Policy};
-pub use reports::REPORTS_MAX;
 pub(crate) use reports::repository_at_home;
+pub use reports::{REPORTS_MAX, Report};
 pub use tasks::{Action, ArchiveTask, CleanupTask, MoveTask, Tasks};
 
 /// The maximum number of objects in an archive. It bounds the memory of a listing.
@@ -266,11 +267,12 @@ impl Archive {
 
     /// When it is deleted at the earliest, unless its device is reactivated.
     pub fn deletion_time(&self, state: &State) -> Option<Timestamp> {
-        match self.status {
-            Status::Cold { until } => Some(until.plus_ms(Policy::of(state, self.destination).expired_ms())),
-            Status::Expired { until } => Some(until),
-            Status::Creating | Status::Active | Status::Deleting | Status::Lost { .. } => None,
-        }
+        let end = match self.status {
+            Status::Cold { until } => until.plus_ms(Policy::of(state, self.destination).expired_ms()),
+            Status::Expired { until } => until,
+            Status::Creating | Status::Active | Status::Deleting | Status::Lost { .. } => return None,
+        };
+        repository::end_of_needed_points(state, self).max(Some(end))
     }
 }
 
@@ -317,90 +319,6 @@ pub enum Command {
         at: Timestamp,
     },
     Mirror(mirror::Command),
-}
-
-/// What a storage server has done or found.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case", deny_unknown_fields)]
-pub enum Report {
-    /// The result of [`Action::Create`].
-    Created {
-        copy: CopyId,
-    },
-    /// The result of [`Action::Delete`].
-    Deleted {
-        copy: CopyId,
-    },
-    Size {
-        copy: CopyId,
-        size: Size,
-    },
-    /// `None` if all objects match their hashes.
-    Integrity {
-        copy: CopyId,
-        damage: Option<Damage>,
-    },
-    /// The file system of a store point.
-    Space {
-        store_point: StorePointId,
-        space: Space,
-    },
-    /// The address of its device port, not validated yet. Without one, devices use the transfer port.
-    DeviceAddress(Option<String>),
-    /// `generation` is that of the new copy, because a restore of the authority can reuse the id.
-    Move {
-        id: MoveId,
-        generation: Generation,
-        progress: archive_move::Progress,
-    },
-    /// The result of [`Action::Audit`], after its findings. From feature level 6 on, like the variants below.
-    Audited {
-        copy: CopyId,
-    },
-    /// The work on a copy keeps failing. Without a move, the copy is a home.
-    JobFailed {
-        copy: CopyId,
-        of_move: Option<MoveId>,
-        detail: String,
-    },
-    Accessed {
-        guid: ArchiveGuid,
-        summary: AccessSummary,
-    },
-    /// `None` if the store point takes writes.
-    WriteObstacle {
-        store_point: StorePointId,
-        obstacle: Option<WriteObstacle>,
-    },
-    /// The store points that a new epoch has taken from the server, with the paths of their directories.
-    DroppedStorePoints(Vec<(StorePointId, String)>),
-    /// The result of a task in [`Tasks::terms`].
-    TermsStored(Receipt),
-    /// The server lacks the terms of a repository that it has confirmed.
-    TermsLost {
-        copy: CopyId,
-    },
-    Usage {
-        copy: CopyId,
-        usage: Usage,
-    },
-    Mirror {
-        copy: CopyId,
-        report: mirror::Report,
-    },
-    /// From feature level 7 on, like the variants below.
-    Client(ClientReport),
-    /// The certificate in `[device_certificate]`.
-    OwnCertificate(Option<OwnCertificate>),
-    /// The scrub has read all objects, and has reported the damaged ones.
-    Verified {
-        copy: CopyId,
-    },
-    /// Whether the scrub has completed no round for two of its intervals.
-    ScrubOverdue {
-        store_point: StorePointId,
-        is_overdue: bool,
-    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -482,24 +400,6 @@ pub enum Event {
     Verified {
         archive: ArchiveId,
     },
-}
-
-impl Report {
-    /// The feature level that introduced the report.
-    pub const fn level(&self) -> Level {
-        match self {
-            Self::Created { .. } | Self::Deleted { .. } | Self::Size { .. } | Self::Integrity { .. } => Level::FIFTH,
-            Self::Move { progress: archive_move::Progress::Merged, .. } => Level::SIXTH,
-            Self::Move { progress: archive_move::Progress::Failed(archive_move::Failure::SourceBusy), .. } => Level::SEVENTH,
-            Self::Space { .. } | Self::DeviceAddress(_) | Self::Move { .. } => Level::FIFTH,
-            Self::Audited { .. } | Self::JobFailed { .. } | Self::Accessed { .. } => Level::SIXTH,
-            Self::WriteObstacle { .. } | Self::DroppedStorePoints(_) => Level::SIXTH,
-            Self::Mirror { report: mirror::Report::Progress(mirror::Progress { taken_back: Some(_), .. }), .. } => Level::SEVENTH,
-            Self::Usage { usage: Usage { head: Some(_), .. }, .. } => Level::SEVENTH,
-            Self::TermsStored(_) | Self::TermsLost { .. } | Self::Usage { .. } | Self::Mirror { .. } => Level::SIXTH,
-            Self::Client(_) | Self::OwnCertificate(_) | Self::Verified { .. } | Self::ScrubOverdue { .. } => Level::SEVENTH,
-        }
-    }
 }
 
 pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {

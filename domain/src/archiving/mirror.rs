@@ -63,6 +63,9 @@ pub struct Mirror {
     /// level 7 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hands_back: Option<Generation>,
+    /// See [`Event::SourceDeleted`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_source_deleted: bool,
 }
 
 /// The lists of the leader's commands have at most [`archive::ADVANCED_MAX`] entries. Entries that no longer fit the state are
@@ -133,7 +136,7 @@ pub enum Event {
     Superseded,
     /// The home of a superseded archive is readable again.
     Returned,
-    /// The archive that took over is its mirror again. From feature level 7 on, like the event below.
+    /// The archive that took over is its mirror again. From feature level 7 on, like the events below.
     FailbackStarted {
         mirror: ArchiveId,
         /// The position of this decision. See [`Mirror::hands_back`].
@@ -142,6 +145,10 @@ pub enum Event {
     /// The archive has all objects of that mirror.
     FailedBack {
         mirror: ArchiveId,
+    },
+    /// The mirror of a repository stays until its own delay and its restore points have ended.
+    SourceDeleted {
+        until: Timestamp,
     },
 }
 
@@ -209,11 +216,21 @@ fn is_being_filled(state: &State, archive: &Archive) -> bool {
 
 /// Whether the archive is a mirror that may have objects which its source cannot deliver.
 pub(crate) fn may_be_last_copy(state: &State, archive: &Archive) -> bool {
-    archive.is_mirror() && !source_of(state, archive).is_some_and(|source| is_intact(state, source))
+    let is_source_intact = source_of(state, archive).is_some_and(|source| is_intact(state, source));
+    archive.is_mirror() && !is_source_intact && !outlives_source(state, archive)
 }
 
-/// Whether a mirror can expire: its source is intact, and has a complete mirror elsewhere or needs none.
+/// Whether the archive is a mirror whose source was deleted on purpose, and was not adopted again.
+pub(crate) fn outlives_source(state: &State, archive: &Archive) -> bool {
+    archive.as_mirror.as_ref().is_some_and(|mirror| mirror.is_source_deleted)
+        && source_of(state, archive).is_none_or(|source| source.status == Status::Deleting)
+}
+
+/// Whether a mirror can expire: its source is deleted, or is intact, and has a complete mirror elsewhere or needs none.
 pub(crate) fn is_spare(state: &State, mirror: &Archive) -> bool {
+    if outlives_source(state, mirror) {
+        return true;
+    }
     source_of(state, mirror).filter(|source| is_intact(state, source)).is_some_and(|source| match current(state, source) {
         Some(successor) => successor.id != mirror.id && successor.is_complete_mirror(),
         None => Settings::of(state, source.destination).is_none(),
@@ -222,9 +239,8 @@ pub(crate) fn is_spare(state: &State, mirror: &Archive) -> bool {
 
 /// Whether an expired mirror can go. From feature level 7 on, the scrub must have read the home since the mirror has expired.
 pub(crate) fn can_be_deleted(state: &State, mirror: &Archive) -> bool {
-    // The scrub reports no empty archive.
-    let is_verified = |source: &Archive| source.verified_at >= Some(mirror.changed.at) || source.size.objects == 0;
-    is_spare(state, mirror) && (source_of(state, mirror).is_some_and(is_verified) || state.level() < Level::SEVENTH)
+    let is_verified = source_of(state, mirror).is_some_and(|source| source.verified_at >= Some(mirror.changed.at));
+    is_spare(state, mirror) && (is_verified || outlives_source(state, mirror) || state.level() < Level::SEVENTH)
 }
 
 fn emit(draft: &mut Draft<'_>, archive: ArchiveId, event: Event) {
@@ -252,6 +268,7 @@ pub(crate) fn evolve(state: &mut State, id: ArchiveId, event: &Event, stamp: Sta
                 behind_since: unprotected_since.or(Some(stamp.at)),
                 error: None,
                 hands_back: None,
+                is_source_deleted: false,
             };
             archive::insert(
                 state,
@@ -307,5 +324,10 @@ pub(crate) fn evolve(state: &mut State, id: ArchiveId, event: &Event, stamp: Sta
         Event::Returned => archive::change(state, id, stamp, |row| row.promotion = None),
         Event::FailbackStarted { mirror, seal } => failback::started(state, id, mirror, seal, stamp),
         Event::FailedBack { mirror } => failback::ended(state, id, mirror, stamp),
+        Event::SourceDeleted { until } => archive::change(state, id, stamp, |row| {
+            row.status = Status::Expired { until };
+            row.as_mirror.iter_mut().for_each(|mirror| mirror.is_source_deleted = true);
+            row.repository.iter_mut().for_each(|repository| repository.trash.protected_until = Some(until));
+        }),
     }
 }

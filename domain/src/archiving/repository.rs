@@ -8,19 +8,23 @@
 //! ```
 //!
 //! From feature level 7 on, the ledger also knows the [files on devices](DeviceFiles), and which of them are [locked out](lockout).
+//! [Restore points](RestorePoint) outlast the trash, and a [`TrashLock`] keeps users from ending either early.
 
 pub mod addresses;
 mod alerts;
 mod consequences;
 mod correction;
 mod credentials;
+mod deletion;
 mod display;
 mod files;
 mod growth;
+mod lock;
 pub mod lockout;
 mod loss;
 pub(crate) mod mirrored;
 mod reports;
+mod restore_points;
 mod restriction;
 mod review;
 mod set_aside;
@@ -55,13 +59,22 @@ pub(crate) use consequences::record_consequences;
 pub use correction::Correction;
 pub use credentials::{Access, CREDENTIALS_MAX, Credential, Holder, Issuance, NewArchive};
 pub(crate) use credentials::{await_credential, continue_from, issue, revoke_after, revoke_all, revoke_credentials};
+pub(crate) use deletion::{DeletionCause, DeletionPlan, end_of_needed_points, must_outlast_its_period, protected_until};
 pub(crate) use files::forget_cas;
 pub use files::{DeviceFiles, Presented, Use};
 pub use growth::Baseline;
 pub(crate) use growth::{describe_growth, note_size};
+#[doc(hidden)]
+pub use lock::TrashLock;
+pub(crate) use lock::{end_lock, ending_locks, lock_status, set_lock};
 pub use loss::{Acceptance, Healing, Loss};
 pub use reports::ClientReport;
 pub(crate) use reports::record_client_report;
+#[doc(hidden)]
+pub use restore_points::{
+    KeptPoint, KeptPoints, RESTORE_POINTS_MAX, RestorePoint, RestorePoints, RestorePolicy, points_ended_by, restorable_points,
+};
+pub(crate) use restore_points::{record_restore_points, remaining_points, set_restore_policy};
 pub(crate) use restriction::fence_runs;
 pub use restriction::{REPORTED_LOCKS_MAX, Restriction};
 pub use review::due_for_review;
@@ -69,10 +82,14 @@ pub(crate) use review::review;
 #[doc(hidden)]
 pub use set_aside::SetAside;
 pub(crate) use set_aside::{reinstate_credentials, set_credentials_aside};
+#[doc(hidden)]
+pub use settings::Safeguards;
 pub use settings::{BackupPolicy, DestinationSettings, SettingsChanges};
+#[doc(hidden)]
+pub use terms::{ExpiryRules, NewExpiry};
 pub use terms::{Receipt, Terms, is_pending};
 pub(crate) use terms::{record_lost_terms, record_receipt, refresh_terms, reissue_terms};
-pub(crate) use trash::protected_until;
+pub(crate) use trash::set_restic_settings;
 pub use trash::{Batch, Rollback, Trash};
 #[doc(hidden)]
 pub use usage::JournalHead;
@@ -138,6 +155,8 @@ pub struct Repository {
     /// See [`lockout::Cause::NeedsFormerFiles`].
     #[serde(default, skip_serializing_if = "Not::not")]
     pub awaits_former_files: bool,
+    #[serde(default, skip_serializing_if = "RestorePoints::is_default")]
+    pub restore_points: RestorePoints,
 }
 
 /// A command of an operator on one repository.
@@ -257,6 +276,18 @@ pub enum Event {
     CredentialsReinstated {
         credentials: Vec<Credential>,
     },
+    RestorePointsReported {
+        kept: KeptPoints,
+    },
+    /// The home ends the restore points whose period was over `at` this time.
+    RestorePointsDue {
+        at: Timestamp,
+    },
+    /// By the clock of the home, the delay has ended only for the deletions up to `horizon`. The others are in the trash again.
+    ExpiryDeferred {
+        horizon: Timestamp,
+        batch: Batch,
+    },
 }
 
 impl RepositoryName {
@@ -297,6 +328,7 @@ impl Repository {
             measured_by: None,
             set_aside: Vec::new(),
             awaits_former_files: false,
+            restore_points: RestorePoints::NONE,
         }
     }
 
@@ -372,7 +404,7 @@ pub(crate) fn decide(draft: &mut Draft<'_>, id: ArchiveId, command: Command) -> 
         Command::AcceptDeletions if repository.trash.is_held => emit(draft, id, Event::DeletionsAccepted),
         Command::AcceptDeletions => {}
         Command::EmptyTrash => trash::empty(draft, id)?,
-        Command::PurgeWithoutDelay => return trash::purge_without_delay(draft, id),
+        Command::PurgeWithoutDelay => return deletion::purge_without_delay(draft, id),
         Command::ResumeCredentials => restriction::resume(draft, id, |_| true),
         Command::AcceptLoss { without_other_copy } => loss::accept(draft, id, without_other_copy)?,
     }
@@ -391,6 +423,9 @@ pub(crate) fn evolve(state: &mut State, id: ArchiveId, event: &Event, stamp: Sta
             archive.repository = Some(Box::new(Repository::new(*name)));
         }
         if let Some(repository) = &mut archive.repository {
+            if is_seventh && matches!(event, Event::TrashExpired { .. }) {
+                repository.trash.confirmed_horizon.get_or_insert(repository.trash.horizon);
+            }
             apply(repository, event, stamp.at);
             match event {
                 Event::CredentialsRevoked { .. } if is_seventh => {
@@ -420,6 +455,8 @@ impl Event {
                 | Self::TrashExpired { .. }
                 | Self::FilesRecorded { .. }
                 | Self::LocksReported { .. }
+                | Self::RestorePointsReported { .. }
+                | Self::RestorePointsDue { .. }
         )
     }
 }
@@ -485,7 +522,15 @@ fn apply(repository: &mut Repository, event: &Event, now: Timestamp) {
             repository.awaits_receipt = false;
             let carried_out = repository.terms.as_ref().and_then(|terms| terms.acceptance);
             repository.acceptance.take_if(|pending| Some(*pending) == carried_out);
+            repository.restore_points.are_ending = false;
+            trash.confirmed_horizon = None;
             trash.expire(*trash_horizon);
+        }
+        Event::ExpiryDeferred { horizon, batch } => trash.defer(*horizon, *batch),
+        Event::RestorePointsReported { kept } => repository.restore_points.kept = kept.clone(),
+        Event::RestorePointsDue { at } => {
+            repository.restore_points.due_at = *at;
+            repository.restore_points.are_ending = true;
         }
         Event::Measured { usage, batch } => {
             if usage.last_snapshot != repository.usage.last_snapshot {
@@ -500,6 +545,7 @@ fn apply(repository: &mut Repository, event: &Event, now: Timestamp) {
         Event::TrashExpired { horizon } => trash.expire(*horizon),
         Event::TrashEmptied => {
             trash.accept();
+            trash.confirmed_horizon = None;
             trash.expire(trash.last_deletion());
         }
         Event::DelayOverridden => trash.protected_until = None,

@@ -348,7 +348,7 @@ fn alerts(state: &State, found: &mut Vec<Violation>) {
     let subjects = subjects
         .chain(state.archives().iter().flat_map(|row| crate::alert::ARCHIVE_KINDS.map(|kind| (kind, ObjectRef::from(row.id)))));
     let subjects = subjects.chain(state.destinations().iter().flat_map(|row| {
-        [AlertKind::MirrorBehind, AlertKind::PromotionNeeded, AlertKind::FailbackNeeded]
+        [AlertKind::MirrorBehind, AlertKind::PromotionNeeded, AlertKind::FailbackNeeded, AlertKind::TrashUnlocking]
             .map(|kind| (kind, ObjectRef::from(row.id)))
     }));
     // Include alerts whose subject no longer exists: they must be resolved.

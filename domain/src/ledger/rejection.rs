@@ -381,6 +381,15 @@ pub enum Rejection {
     FailbackRunning {
         archive: ArchiveId,
     },
+    /// The home has not confirmed the latest terms of the repository.
+    ChangePending {
+        archive: ArchiveId,
+    },
+    /// `until` is the earliest end of the lock.
+    TrashLocked {
+        destination: DestinationId,
+        until: Timestamp,
+    },
 }
 
 /// A store point that cannot take an archive.
@@ -592,7 +601,9 @@ impl Rejection {
             | Self::MirrorRemains { archive }
             | Self::CannotPromote { archive, .. }
             | Self::FailbackRunning { archive }
+            | Self::ChangePending { archive }
             | Self::CannotFailBack { archive, .. } => Some((*archive).into()),
+            Self::TrashLocked { destination, .. } => Some((*destination).into()),
             Self::MoveSwitched { id } => Some((*id).into()),
             Self::DrainFinished { drain } => Some((*drain).into()),
             Self::AlreadyFounded | Self::LevelNotNext { .. } | Self::LevelUnsupported { .. } => Some(ObjectRef::Cluster),

@@ -35,6 +35,7 @@ pub fn has_work(state: &State) -> bool {
         || !state.moves().is_empty()
         || drain::running(state).next().is_some()
         || mirrors::has_findings(state)
+        || repository::ending_locks(state).next().is_some()
 }
 
 /// Like [`plan_with_heartbeats`], if all servers respond.
@@ -75,6 +76,8 @@ pub fn plan_with_heartbeats(state: &State, time: LedgerTime, has_heartbeat: impl
     let reviewed: Vec<_> = repository::due_for_review(state, at).take(REVIEWED_MAX).collect();
     commands.extend(batches(&reviewed, BATCH_MAX, |archives| archive::Command::Review { archives, at }));
     commands.extend(mirrors::plan(state, at).into_iter().map(|command| archive::Command::Mirror(command).into()));
+    let unlocked = repository::ending_locks(state).filter(|(_, end)| *end <= at).take(BATCH_MAX);
+    commands.extend(unlocked.map(|(destination, _)| crate::destination::Command::EndTrashLock { destination, at }.into()));
     commands.extend(finishing(state).take(BATCH_MAX));
     commands.extend(batches(&sampled, SAMPLED_MAX as usize, |store_points| store_point::Command::Sample { store_points }));
     commands.extend(batches(&forgettable(state, now), BATCH_MAX, |moves| archive_move::Command::Forget { moves }));
@@ -139,8 +142,7 @@ fn advancing(state: &State, now: Timestamp) -> Vec<ArchiveId> {
     let advancing = abandoned.chain(archive::past_deadline(state, now)).filter(|archive| {
         let (is_expired, home) = (matches!(archive.status, Status::Expired { .. }), archive.home.store_point);
         let can_advance = !(is_expired && delayed.contains(&home)) && archive::can_advance(state, archive, now);
-        // A mirror can wait for its own source.
-        if is_expired && !can_advance && !archive.is_mirror() {
+        if is_expired && !can_advance && !delayed.contains(&home) && archive::is_deletion_blocked(state, archive) {
             delayed.insert(home);
         }
         can_advance

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     access::{Place, Required},
-    actor::Actor,
+    actor::{Actor, Duty},
     alert,
     archive::Policy,
     archive_move,
@@ -21,7 +21,7 @@ use crate::{
     nouns::{DestinationId, ObjectRef, SiteId},
     permission::Permission,
     rejection::{Blocker, FieldFault, Rejection, check_range},
-    repository::{DestinationSettings, SettingsChanges, addresses::FormerAddress},
+    repository::{self, DestinationSettings, RestorePolicy, Safeguards, SettingsChanges, TrashLock, addresses::FormerAddress},
     server::{self, DestinationTotals, Server, ServerKey},
     site,
     state::{Stamp, State, advance_past},
@@ -52,11 +52,13 @@ pub struct Destination {
     pub restic: DestinationSettings,
     #[serde(default, skip_serializing_if = "Mirroring::is_default")]
     pub mirroring: Mirroring,
-    /// From feature level 7 on, like the field below.
+    /// From feature level 7 on, like the fields below.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub former_addresses: Vec<FormerAddress>,
     #[serde(default, skip_serializing_if = "SettingsChanges::is_default")]
     pub restic_changes: SettingsChanges,
+    #[serde(default, skip_serializing_if = "Safeguards::is_default")]
+    pub safeguards: Safeguards,
     /// The time and actor of the creation.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -219,6 +221,12 @@ pub enum Command {
     SetResticSettings { destination: DestinationId, settings: DestinationSettings },
     /// `None` ends the mirroring. From feature level 6 on.
     SetMirroring { destination: DestinationId, settings: Option<mirror::Settings> },
+    /// From feature level 7 on, like the commands below.
+    SetRestorePolicy { destination: DestinationId, policy: RestorePolicy },
+    /// Turning the lock off takes the delay of the trash.
+    SetTrashLock { destination: DestinationId, is_on: bool },
+    /// The leader ends a lock that is due `at` its time.
+    EndTrashLock { destination: DestinationId, at: Timestamp },
 }
 
 /// New values, not validated yet. `None` keeps the current value.
@@ -286,10 +294,18 @@ pub enum Event {
         destination: DestinationId,
         findings: Findings,
     },
-    /// An address that devices may name was given up, or works again. From feature level 7 on.
+    /// An address that devices may name was given up, or works again. From feature level 7 on, like the events below.
     FormerAddressesSet {
         destination: DestinationId,
         addresses: Vec<FormerAddress>,
+    },
+    RestorePolicySet {
+        destination: DestinationId,
+        policy: RestorePolicy,
+    },
+    TrashLockSet {
+        destination: DestinationId,
+        lock: TrashLock,
     },
 }
 
@@ -355,16 +371,14 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
             if has_alerts {
                 alert::mirrors_changed(draft, *destination);
             }
+            alert::trash_lock_changed(draft, *destination);
             Ok(Reply::removed(*destination))
         }
         Command::SetMirroring { destination, settings } => mirror::configure(draft, *destination, *settings),
-        Command::SetResticSettings { destination, settings } => {
-            settings.check()?;
-            if existing(draft.state(), *destination)?.restic != *settings {
-                draft.emit(Event::ResticSettingsSet { destination: *destination, settings: settings.clone() }.into());
-            }
-            Ok(Reply::of(draft, *destination))
-        }
+        Command::SetResticSettings { destination, settings } => repository::set_restic_settings(draft, *destination, settings),
+        Command::SetRestorePolicy { destination, policy } => repository::set_restore_policy(draft, *destination, *policy),
+        Command::SetTrashLock { destination, is_on } => repository::set_lock(draft, *destination, *is_on),
+        Command::EndTrashLock { destination, at } => repository::end_lock(draft, *destination, *at),
         Command::SetArchivePolicy { destination, policy } => {
             let current = existing(draft.state(), *destination)?.archive_policy;
             policy.check()?;
@@ -421,6 +435,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
     match event.clone() {
         Event::Created { destination, name, description, site, offered, balancing, free_space } => {
             advance_past(&mut state.header.next.destination, destination.0);
+            let restore_policy = if state.level() >= Level::SEVENTH { RestorePolicy::INITIAL } else { RestorePolicy::NONE };
             state.tables.destinations.put(Destination {
                 id: destination,
                 name,
@@ -434,6 +449,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 mirroring: Mirroring::default(),
                 former_addresses: Vec::new(),
                 restic_changes: SettingsChanges::default(),
+                safeguards: Safeguards { restore_policy, ..Safeguards::default() },
                 created: stamp,
                 changed: stamp,
             });
@@ -460,6 +476,14 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 current.changed = stamp;
             });
         }
+        Event::RestorePolicySet { destination, policy } => state.tables.destinations.change(destination, |current| {
+            current.safeguards.restore_policy = policy;
+            current.changed = stamp;
+        }),
+        Event::TrashLockSet { destination, lock } => state.tables.destinations.change(destination, |current| {
+            current.safeguards.lock = lock;
+            current.changed = stamp;
+        }),
         Event::FormerAddressesSet { destination, addresses } => {
             state.tables.destinations.change(destination, |current| current.former_addresses = addresses);
         }
@@ -493,11 +517,14 @@ impl NounCommand for Command {
             | Self::Remove { destination }
             | Self::SetArchivePolicy { destination, .. }
             | Self::SetMirroring { destination, .. }
+            | Self::SetRestorePolicy { destination, .. }
+            | Self::SetTrashLock { destination, .. }
+            | Self::EndTrashLock { destination, .. }
             | Self::SetResticSettings { destination, .. } => Some((*destination).into()),
         }
     }
 
-    fn required(&self, state: &State, _: Actor) -> Required {
+    fn required(&self, state: &State, actor: Actor) -> Required {
         match self {
             Self::Create { site, .. } => {
                 // Without a site, it belongs to the only one, or a new site is created.
@@ -517,8 +544,12 @@ impl NounCommand for Command {
             Self::SetMirroring { destination, .. } => {
                 Required::permission(Permission::DestinationEdit, Place::of_destination(state, *destination))
             }
+            Self::EndTrashLock { .. } => Required::Actor(actor == Actor::Duty(Duty::Archives)),
             // Short periods delete archives early.
-            Self::SetArchivePolicy { destination, .. } | Self::SetResticSettings { destination, .. } => Required::All(
+            Self::SetArchivePolicy { destination, .. }
+            | Self::SetResticSettings { destination, .. }
+            | Self::SetRestorePolicy { destination, .. }
+            | Self::SetTrashLock { destination, .. } => Required::All(
                 vec![Permission::DestinationEdit, Permission::ArchivePurge],
                 Place::of_destination(state, *destination),
             ),
@@ -530,6 +561,7 @@ impl NounCommand for Command {
             Self::Create { .. } | Self::Edit { .. } | Self::Remove { .. } => Level::FIRST,
             Self::SetArchivePolicy { .. } => Level::FIFTH,
             Self::SetResticSettings { .. } | Self::SetMirroring { .. } => Level::SIXTH,
+            Self::SetRestorePolicy { .. } | Self::SetTrashLock { .. } | Self::EndTrashLock { .. } => Level::SEVENTH,
         }
     }
 }
@@ -561,6 +593,8 @@ impl NounEvent for Event {
         FormerAddressesSet => "destination.former_addresses_set",
         MirroringSet => "destination.mirroring_set",
         MirrorsChecked => "destination.mirrors_checked",
+        RestorePolicySet => "destination.restore_policy_set",
+        TrashLockSet => "destination.trash_lock_set",
     }
 
     fn subject(&self) -> ObjectRef {
@@ -572,6 +606,8 @@ impl NounEvent for Event {
             | Self::FormerAddressesSet { destination, .. }
             | Self::MirroringSet { destination, .. }
             | Self::MirrorsChecked { destination, .. }
+            | Self::RestorePolicySet { destination, .. }
+            | Self::TrashLockSet { destination, .. }
             | Self::ArchivePolicySet { destination, .. } => (*destination).into(),
         }
     }

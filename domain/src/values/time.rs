@@ -24,6 +24,17 @@ impl Timestamp {
     pub const fn since_ms(self, earlier: Self) -> u64 {
         self.0.saturating_sub(earlier.0)
     }
+
+    /// The number of its week in UTC. Weeks begin on Monday, and the epoch was a Thursday.
+    pub(crate) const fn week(self) -> u64 {
+        (self.0 / DAY_MS + 3) / 7
+    }
+
+    /// The number of its month in UTC.
+    pub(crate) const fn month(self) -> u64 {
+        let (year, month, _) = date(self.0 / DAY_MS);
+        year * 12 + month
+    }
 }
 
 /// The current time, by the clocks and by the ledger.

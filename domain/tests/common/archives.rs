@@ -103,6 +103,8 @@ pub(super) fn archives() -> Vec<Specimen> {
         "client": Report::Client(_) => Report::Client(bursar_domain::repository::ClientReport::EarlierRunsEnded { copy: COPY }),
         "own_certificate": Report::OwnCertificate(_) => Report::OwnCertificate(Some(super::certificates::own())),
         "verified": Report::Verified { .. } => Report::Verified { copy: COPY },
+        "restore_points": Report::RestorePoints { .. } =>
+            Report::RestorePoints { copy: COPY, terms: cursor(301), kept: repositories::kept_points() },
         "scrub_overdue": Report::ScrubOverdue { .. } => Report::ScrubOverdue { store_point: HOME.store_point, is_overdue: true },
         "usage": Report::Usage { .. } => Report::Usage { copy: COPY, usage: repositories::USAGE },
         "mirror": Report::Mirror { .. } => Report::Mirror { copy: COPY, report: mirror::Report::LinkLost },

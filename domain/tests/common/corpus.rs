@@ -59,8 +59,10 @@ pub const DEVICE_FILES: [&str; 3] =
 pub const LOSSES: [&str; 3] = ["losses.proposals.v1.bin", "losses.journal.v1.bin", "losses.journal.v1.txt"];
 /// A history of a failback, from [`Level::SEVENTH`](bursar_domain::Level::SEVENTH) on.
 pub const FAILBACK: [&str; 3] = ["failback.proposals.v1.bin", "failback.journal.v1.bin", "failback.journal.v1.txt"];
+/// A history of restore points and of the lock, from [`Level::SEVENTH`](bursar_domain::Level::SEVENTH) on.
+pub const SAFEGUARDS: [&str; 3] = ["safeguards.proposals.v1.bin", "safeguards.journal.v1.bin", "safeguards.journal.v1.txt"];
 /// All histories, as (proposals, journal, summary).
-pub const HISTORIES: [[&str; 3]; 21] = [
+pub const HISTORIES: [[&str; 3]; 22] = [
     MIXED,
     FIRST_LEVEL,
     FREE_SPACE,
@@ -82,6 +84,7 @@ pub const HISTORIES: [[&str; 3]; 21] = [
     DEVICE_FILES,
     LOSSES,
     FAILBACK,
+    SAFEGUARDS,
 ];
 
 /// The directory of the corpus.

@@ -77,7 +77,9 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
         }
         Command::Destination(
             destination::Command::SetArchivePolicy { destination, .. }
-            | destination::Command::SetResticSettings { destination, .. },
+            | destination::Command::SetResticSettings { destination, .. }
+            | destination::Command::SetRestorePolicy { destination, .. }
+            | destination::Command::SetTrashLock { destination, .. },
         ) => {
             return Some(Required::AllOf(vec!["destination.edit", "storage.archive.purge"], of_destination(state, *destination)));
         }
@@ -251,7 +253,9 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
             | device::Command::RevokeSecret { .. },
         ) => ("device.edit", vec![FLEET]),
         Command::Channel(_) | Command::AlertSettings(_) => ("cluster.notification.edit", vec![FLEET]),
-        Command::Device(_) | Command::Notification(_) => return None,
+        Command::Destination(destination::Command::EndTrashLock { .. }) | Command::Device(_) | Command::Notification(_) => {
+            return None;
+        }
         Command::Cluster(_) | Command::AuthorityNode(_) | Command::Operation(_) | Command::Token(_) | Command::User(_) => {
             return None;
         }

@@ -235,6 +235,8 @@ pub(super) fn alerts() -> Vec<Specimen> {
         "mirror_behind": Kind::MirrorBehind => Kind::MirrorBehind,
         "promotion_needed": Kind::PromotionNeeded => Kind::PromotionNeeded,
         "failback_needed": Kind::FailbackNeeded => Kind::FailbackNeeded,
+        "early_deletion": Kind::EarlyDeletion => Kind::EarlyDeletion,
+        "trash_unlocking": Kind::TrashUnlocking => Kind::TrashUnlocking,
     };
     fn with_severity(severity: Severity) -> Alert {
         Alert { severity, ..alert() }
@@ -293,6 +295,8 @@ pub(super) fn alerts() -> Vec<Specimen> {
         "not_deleted": Reason::NotDeleted => Reason::NotDeleted,
         "no_complete_round": Reason::NoCompleteRound => Reason::NoCompleteRound,
         "home_returned": Reason::HomeReturned => Reason::HomeReturned,
+        "overridden": Reason::Overridden => Reason::Overridden,
+        "lock_turned_off": Reason::LockTurnedOff => Reason::LockTurnedOff,
         "nodes_differ": Reason::NodesDiffer => Reason::NodesDiffer,
         "lag_above_limit": Reason::LagAboveLimit => Reason::LagAboveLimit,
         "leader_lost": Reason::LeaderLost => Reason::LeaderLost,

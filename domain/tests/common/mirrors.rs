@@ -141,5 +141,6 @@ pub(super) fn mirror() -> Box<Mirror> {
         behind_since: Some(NOW),
         error: Some(text("timeout")),
         hands_back: None,
+        is_source_deleted: false,
     })
 }

@@ -7,7 +7,8 @@ use bursar_domain::{
     encoding::{DecodeError, decode, encode},
     repository::{
         self, Access, BackupPolicy, Batch, ClientReport, Credential, DestinationSettings, DeviceFiles, Holder, Issuance,
-        NewArchive, Presented, Receipt, Repository, Restriction, Rollback, Terms, Trash, Usage, Use,
+        KeptPoint, KeptPoints, NewArchive, Presented, Receipt, Repository, RestorePoint, RestorePolicy, Restriction, Rollback,
+        Terms, Trash, Usage, Use,
     },
     store_point::Quota,
 };
@@ -35,7 +36,16 @@ pub(super) const USAGE: Usage = Usage {
     needed_quota: Some(1 << 41),
     initialized: Some(NOW),
     head: None,
+    deletions_began: None,
+    trash_snapshots: None,
 };
+
+pub(super) const RESTORE_POLICY: RestorePolicy = RestorePolicy { weeks: 8, months: 120 };
+
+pub(super) fn kept_points() -> KeptPoints {
+    let point = RestorePoint { at: NOW, is_weekly: true, is_monthly: false };
+    KeptPoints { points: vec![KeptPoint { point, snapshots: 300 }], bytes: 1 << 33 }
+}
 
 pub(super) fn variants() -> Vec<Specimen> {
     use repository::Command::{
@@ -168,6 +178,7 @@ pub(super) fn terms() -> Terms {
         acceptance: None,
         loss: None,
         correction: None,
+        expiry: Default::default(),
     }
 }
 
@@ -181,6 +192,7 @@ pub(super) fn receipt() -> Receipt {
         restrictions: Vec::new(),
         lost: Vec::new(),
         loss: None,
+        restore_points: Default::default(),
     }
 }
 
@@ -198,6 +210,7 @@ pub(super) fn repository() -> Repository {
         overdue: Some(Severity::Critical),
         trash: Trash {
             complete_from: None,
+            confirmed_horizon: None,
             horizon: NOW,
             batches: vec![BATCH],
             is_held: true,
@@ -215,5 +228,6 @@ pub(super) fn repository() -> Repository {
         measured_by: None,
         set_aside: Vec::new(),
         awaits_former_files: false,
+        restore_points: Default::default(),
     }
 }

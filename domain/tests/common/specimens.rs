@@ -619,6 +619,12 @@ pub fn commands() -> Vec<Specimen> {
                 destination: DESTINATION,
                 settings: repositories::settings(),
             }),
+        "destination.set_restore_policy": Command::Destination(destination::Command::SetRestorePolicy { .. }) =>
+            Command::Destination(destination::Command::SetRestorePolicy { destination: DESTINATION, policy: repositories::RESTORE_POLICY }),
+        "destination.set_trash_lock": Command::Destination(destination::Command::SetTrashLock { .. }) =>
+            Command::Destination(destination::Command::SetTrashLock { destination: DESTINATION, is_on: true }),
+        "destination.end_trash_lock": Command::Destination(destination::Command::EndTrashLock { .. }) =>
+            Command::Destination(destination::Command::EndTrashLock { destination: DESTINATION, at: NOW }),
         "device_group.set_backup_policy": Command::DeviceGroup(device_group::Command::SetBackupPolicy { .. }) =>
             Command::DeviceGroup(device_group::Command::SetBackupPolicy { group: DEVICE_GROUP, policy: repositories::POLICY }),
         "archive.mirror": Command::Archive(archive::Command::Mirror(_)) =>
@@ -1263,6 +1269,18 @@ pub fn events() -> Vec<Specimen> {
                 destination: DESTINATION,
                 settings: repositories::settings(),
             }),
+        "destination.restore_policy_set": Event::Destination(destination::Event::RestorePolicySet { .. }) =>
+            Event::Destination(destination::Event::RestorePolicySet { destination: DESTINATION, policy: repositories::RESTORE_POLICY }),
+        "destination.trash_lock_set": Event::Destination(destination::Event::TrashLockSet { .. }) =>
+            Event::Destination(destination::Event::TrashLockSet { destination: DESTINATION, lock: repository::TrashLock::Ending { at: LATER } }),
+        "archive.restore_points_reported": Event::Archive(archive::Event::Repository { event: repository::Event::RestorePointsReported { .. }, .. }) =>
+            repositories::event(repository::Event::RestorePointsReported { kept: repositories::kept_points() }),
+        "archive.restore_points_due": Event::Archive(archive::Event::Repository { event: repository::Event::RestorePointsDue { .. }, .. }) =>
+            repositories::event(repository::Event::RestorePointsDue { at: NOW }),
+        "archive.expiry_deferred": Event::Archive(archive::Event::Repository { event: repository::Event::ExpiryDeferred { .. }, .. }) =>
+            repositories::event(repository::Event::ExpiryDeferred { horizon: NOW, batch: repositories::BATCH }),
+        "archive.source_deleted": Event::Archive(archive::Event::Mirror { event: mirror::Event::SourceDeleted { .. }, .. }) =>
+            mirrors::event(mirror::Event::SourceDeleted { until: LATER }),
         "device_group.backup_policy_set": Event::DeviceGroup(device_group::Event::BackupPolicySet { .. }) =>
             Event::DeviceGroup(device_group::Event::BackupPolicySet { group: DEVICE_GROUP, policy: repositories::POLICY }),
         "device.added": Event::Device(device::Event::Added { .. }) =>
@@ -1466,6 +1484,8 @@ pub fn rejections() -> Vec<Specimen> {
         "repair_possible": Rejection::RepairPossible { .. } => Rejection::RepairPossible { archive: ARCHIVE },
         "cannot_fail_back": Rejection::CannotFailBack { .. } =>
             Rejection::CannotFailBack { archive: ARCHIVE, obstacle: mirror::failback::Obstacle::NoSuccessor },
+        "trash_locked": Rejection::TrashLocked { .. } => Rejection::TrashLocked { destination: DESTINATION, until: LATER },
+        "change_pending": Rejection::ChangePending { .. } => Rejection::ChangePending { archive: ARCHIVE },
         "failback_running": Rejection::FailbackRunning { .. } => Rejection::FailbackRunning { archive: ARCHIVE },
         "internal_error": Rejection::Internal => Rejection::Internal,
     }
@@ -2030,6 +2050,7 @@ fn destination(balancing: Balancing) -> Destination {
         mirroring: mirror::Mirroring::default(),
         former_addresses: Vec::new(),
         restic_changes: Default::default(),
+        safeguards: Default::default(),
         created: STAMP,
         changed: STAMP,
     }

@@ -23,7 +23,7 @@ pub enum Sequel {
     NewDisk { choice: u64, point: String, crash: Crash },
     /// A disk vanishes, and operators abandon its store point. Then it returns, and they attach it.
     AbandonedDisk { choice: u64 },
-    /// Operators deactivate the device of a repository, and purge it.
+    /// Operators try to empty the trash of a repository under the lock. Then they deactivate its device, and purge it.
     PurgedRepository,
     /// A new storage server is added with wrong and outdated connection strings, and never joins.
     StrayServer,

@@ -70,6 +70,21 @@ fn copies_behave_like_the_model() {
 }
 
 #[test]
+fn restore_points_behave_like_the_model() {
+    for seed in seeds(scaled(150, 5_000)) {
+        check(&format!("seed {seed}"), History::random(seed, 20).over_weeks(seed).with_random_faults(seed));
+    }
+}
+
+#[test]
+fn restore_point_survives_a_fault_at_each_step() {
+    let backup = [PUT, Step::Put(Object::Snapshot, Client::Backup), DELETE, Step::WeekPasses];
+    let history = History::of(backup.into_iter().chain([Step::ExpireTrash { until: 4 }, Step::Sync, Step::Move]));
+    check_each_fault("mark", &history, 1..2);
+    check_each_fault("expiry and pass", &history, 4..6);
+}
+
+#[test]
 fn model_holds_with_a_fault_at_each_file_operation() {
     for seed in seeds(scaled(2, 25)) {
         check_each_fault(&format!("seed {seed}"), &History::random(seed, 5), 0..5);

@@ -130,8 +130,11 @@ impl Parser {
         let has_gaps = self.damaged_until.is_some() || !self.has_checkpoint || self.is_skipping;
         if has_gaps {
             self.pending.iter().for_each(|change| self.state.apply(change));
-            // No position describes what is left.
-            self.state.apply(&Change::History(Fact::Reset));
+            // No position describes what is left. The restore points must still keep their objects.
+            let points = self.state.restore_points().into_iter().map(Fact::Point);
+            for fact in [Fact::Reset].into_iter().chain(points) {
+                self.state.apply(&Change::History(fact));
+            }
             self.state.version = self.damaged_until.unwrap_or(0);
         }
         let is_whole = !has_gaps && !self.has_invalid_line && self.pending.is_empty();

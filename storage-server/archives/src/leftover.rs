@@ -81,7 +81,7 @@ pub async fn read_back(pair: Pair, home: Source, leftover: &ArchiveStore) -> Res
     let mut has_objects = false;
     while let Some((mut section, rest)) = reader.next(leftover).await? {
         reader = rest;
-        if !reader.unlisted().is_empty() {
+        if section.lacks_shard {
             // The error can pass, and the deletion would then take files that the home has not read back.
             section = leftover.in_copy(pair.leftover.copy, |copy| Ok(section.with_recorded_names(copy.state()))).await?;
         }

@@ -1,6 +1,6 @@
 //! The lines of a [journal](crate::journal) and of an [inventory](crate::inventory). Each begins with its own checksum.
 
-use bursar_domain::{Hash, Timestamp};
+use bursar_domain::{Hash, Timestamp, repository::RestorePoint};
 
 use crate::state::{Change, Entry, Fact, Head, Periods, Position, Rollback, State, Stored};
 
@@ -52,6 +52,10 @@ impl Change {
             Self::History(Fact::GivenUp(upload)) => format!("lost {}", upload.name()),
             Self::History(Fact::Horizon(time)) => format!("horizon {}", time.0),
             Self::History(Fact::Corrected { first, last }) => format!("corrected {} {}", first.0, last.0),
+            Self::History(Fact::Point(RestorePoint { at, is_weekly, is_monthly })) => {
+                format!("restore-point {} {is_weekly} {is_monthly}", at.0)
+            }
+            Self::History(Fact::PointEnded(at)) => format!("restore-point-ended {}", at.0),
             Self::History(Fact::Head(Head { position, partial })) => format!("head {} {}", or_none(*position), or_none(*partial)),
         })
     }
@@ -85,6 +89,12 @@ impl Fact {
             ["lost", name] => Self::GivenUp(Stored::parse(&name.parse().ok()?)?),
             ["horizon", horizon] => Self::Horizon(time(horizon)?),
             ["corrected", first, last] => Self::Corrected { first: time(first)?, last: time(last)? },
+            ["restore-point", at, is_weekly, is_monthly] => Self::Point(RestorePoint {
+                at: time(at)?,
+                is_weekly: is_weekly.parse().ok()?,
+                is_monthly: is_monthly.parse().ok()?,
+            }),
+            ["restore-point-ended", at] => Self::PointEnded(time(at)?),
             ["head", position, partial] => {
                 let is_valid = |text| text == NONE || Position::parse(text).is_some();
                 let head = Head { position: Position::parse(position), partial: Position::parse(partial) };

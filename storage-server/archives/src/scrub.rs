@@ -164,6 +164,7 @@ impl Scrub<'_> {
         loop {
             sleep(COMPARISON_INTERVAL).await;
             self.store.compare_due_copies().await;
+            self.store.measure_remaining_packs().await;
         }
     }
 }
@@ -207,7 +208,7 @@ impl<'r> Round<'r> {
                 round.position.has_gaps |= checked == Checked::Partly;
                 round.position.last = Some(copy);
                 round.position.current = None;
-                if checked == Checked::Completely && weight > 0 {
+                if checked == Checked::Completely {
                     scrub.host.copy_verified(copy);
                 }
                 round.save_if_due().await;

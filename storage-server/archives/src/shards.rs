@@ -174,8 +174,8 @@ impl FilePath {
 pub(crate) struct Sections {
     /// Those that have a directory, unless it has turned out to be unreadable.
     pub(crate) shards: BTreeSet<Shard>,
-    /// Their sections lack the files in the shard.
-    pub(crate) unlisted: BTreeSet<Shard>,
+    /// Whether any section so far [lacks its shard](Section::lacks_shard).
+    pub(crate) has_unlisted: bool,
     /// For each section that is still to come, its files in the directory of the copy itself.
     unsharded: BTreeMap<Option<Shard>, Vec<ObjectName>>,
 }
@@ -185,6 +185,8 @@ pub(crate) struct Section {
     scope: Scope,
     /// They are sorted.
     pub(crate) names: Vec<ObjectName>,
+    /// Whether its shard could not be listed.
+    pub(crate) lacks_shard: bool,
 }
 
 enum Scope {
@@ -201,12 +203,14 @@ impl Sections {
             let shard = if shards.is_empty() { None } else { Shard::of(&name).filter(|shard| shards.contains(shard)) };
             unsharded.entry(shard).or_default().push(name);
         }
-        Ok(Self { shards, unlisted: BTreeSet::new(), unsharded })
+        Ok(Self { shards, has_unlisted: false, unsharded })
     }
 
     pub(crate) fn next(&mut self, folder: &dyn Folder) -> io::Result<Option<Section>> {
         let Some((shard, mut names)) = self.unsharded.pop_first() else { return Ok(None) };
-        let Some(shard) = shard else { return Ok(Some(Section { scope: Scope::AllExcept(self.shards.clone()), names })) };
+        let Some(shard) = shard else {
+            return Ok(Some(Section { scope: Scope::AllExcept(self.shards.clone()), names, lacks_shard: false }));
+        };
         if let Lookup::Found(files) = look_up(|| object_names(&*shard.open(folder)?, OBJECT))? {
             // No read would find a file in another shard.
             names.extend(files.into_iter().filter(|name| Shard::of(name) == Some(shard)));
@@ -215,9 +219,9 @@ impl Sections {
         } else {
             warn!(directory = %shard, "cannot list a directory of a repository");
             self.shards.remove(&shard);
-            self.unlisted.insert(shard);
+            self.has_unlisted = true;
         }
-        Ok(Some(Section { scope: Scope::Shard(shard), names }))
+        Ok(Some(Section { scope: Scope::Shard(shard), names, lacks_shard: !self.shards.contains(&shard) }))
     }
 }
 

@@ -8,6 +8,7 @@
 //! replaced, until the mirror knows of that. Without either, a deleted object would look like one that the copy has lost.
 
 mod catalogue;
+mod expiry;
 mod history;
 mod periods;
 mod stored;
@@ -18,11 +19,12 @@ use std::{collections::BTreeMap, ops::Bound};
 use bursar_domain::{
     Hash, Timestamp,
     archive::{Generation, Size},
-    repository,
+    repository::{self, RestorePoint, Terms},
 };
 use bursar_protocol::{OBJECTS_MAX, ObjectInfo, ObjectKind, ObjectName};
 
 pub(crate) use catalogue::{Catalogue, MassDeletions, Object};
+pub(crate) use expiry::Expiry;
 pub(crate) use history::{Fact, Head, History, Position, Rollback};
 pub(crate) use periods::Periods;
 pub(crate) use stored::Stored;
@@ -152,6 +154,17 @@ impl State {
         self.history().map(|history| history.horizon).unwrap_or_default()
     }
 
+    /// All that the copy has, the oldest first. Its destination may not keep all of them.
+    pub(crate) fn restore_points(&self) -> Vec<RestorePoint> {
+        self.history().into_iter().flat_map(|history| history.points.values()).copied().collect()
+    }
+
+    pub(crate) fn expiry(&self, terms: &Terms) -> Expiry {
+        let mut points = self.restore_points();
+        points.retain(|point| terms.expiry.keeps(*point));
+        Expiry { horizon: terms.trash_horizon, points }
+    }
+
     /// Whether a horizon is the time of a clock that was ahead, from before its correction. A restored ledger or the terms of a former
     /// home can bring it back. It lies after all later deletions, so nothing may expire by it.
     pub(crate) fn is_uncorrected(&self, horizon: Timestamp, now: Timestamp) -> bool {
@@ -177,11 +190,14 @@ impl State {
         Hash(hasher.finalize().into())
     }
 
-    /// Like [`visible_digest`](Self::visible_digest). The two must also have the same head and the same trash.
+    /// Like [`visible_digest`](Self::visible_digest). The two must also have the same head, trash and restore points.
     pub(crate) fn whole_digest(&self) -> Hash {
         let mut hasher = blake3::Hasher::new_derive_key("bursar journal digest 1");
         hasher.update(&self.visible_digest().0).update(&self.catalogue.trash_digest.to_be_bytes());
         hasher.update(Change::History(Fact::Head(self.head())).line().as_bytes());
+        for point in self.restore_points() {
+            hasher.update(Change::History(Fact::Point(point)).line().as_bytes());
+        }
         Hash(hasher.finalize().into())
     }
 

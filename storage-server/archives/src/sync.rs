@@ -10,6 +10,7 @@
 //! | rebuild; a home that has returned in an older state | is behind | `CatchUp` |
 //! | move | is behind, or empty | `Replace` |
 //! | merge of a former home | has diverged | `Join` |
+//! | merge of an ancestor | lacks only restore points | `Join`, with nothing but their objects |
 //! | repair | lacks files, but no records | none: it only fetches |
 //!
 //! A home that cannot catch up, because it has diverged or must not hide objects now, joins instead.
@@ -29,6 +30,7 @@ use std::sync::Arc;
 use bursar_domain::{
     Hash, Timestamp,
     archive::{CopyId, Generation},
+    repository::{ExpiryRules, RestorePoint},
 };
 use bursar_macros::boxed;
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectKind};
@@ -38,7 +40,7 @@ use tracing::{info, warn};
 use crate::{
     ArchiveStore, ClientError,
     repository::STALE_AFTER_MS,
-    state::{Fact, Head, History, MIRRORED_OBJECTS_MAX, Object, State},
+    state::{Change, Fact, Head, History, MIRRORED_OBJECTS_MAX, Object, State},
     store::{Edit, Limits, LockedCopy, StoreError},
 };
 pub(crate) use messages::{Operation, Request, Subject, Summary};
@@ -68,6 +70,8 @@ pub(crate) enum PeerRole {
     SealedSource,
     /// In a merge. Its clients can continue here, too.
     FormerHome,
+    /// In a merge, if the own copy includes its head. It only gives the restore points that the own copy lacks.
+    Ancestor,
     /// In a failback. It had the device meanwhile, so a rollback of the stale own copy must not hide its backups.
     Successor,
 }
@@ -112,6 +116,8 @@ impl From<SyncError> for ClientError {
 pub(crate) struct Retention {
     /// What was deleted up to this time is not fetched.
     pub(crate) horizon: Timestamp,
+    /// The restore points before that time whose objects are fetched all the same. `None` for all.
+    pub(crate) rules: Option<ExpiryRules>,
     /// See [`Terms::last_deletion`](bursar_domain::repository::Terms::last_deletion).
     pub(crate) last_deletion: Timestamp,
     /// For the age of locks.
@@ -247,6 +253,7 @@ impl Replica<'_> {
             // A prune that has listed the snapshots of a former home can continue here.
             if self.peer_role == PeerRole::FormerHome {
                 self.store.note_merge(self.copy, fence).await?;
+                self.take_restore_points(peer).await?;
             }
             return Ok(());
         }
@@ -258,6 +265,22 @@ impl Replica<'_> {
         }
         // Last, because the new objects can include locks.
         Ok(self.store.note_merge(self.copy, fence).await?)
+    }
+
+    /// A former home is deleted after its merge, and can have points that the mirror did not keep.
+    async fn take_restore_points(&self, peer: &mut Peer) -> Result<(), SyncError> {
+        let replica = Replica {
+            store: self.store.clone(),
+            room: self.room.clone(),
+            peer_role: PeerRole::Ancestor,
+            guard: Arc::clone(&self.guard),
+            transfer: Arc::clone(&self.transfer),
+            ..*self
+        };
+        if let Some(pass) = replica.prepare(peer, Mode::Join, true).await?.filter(|pass| !pass.plan.new_points.is_empty()) {
+            replica.apply(peer, pass).await?;
+        }
+        Ok(())
     }
 
     /// For a peer whose head is included. If that is unknown, only the objects can tell whether it is an ancestor. And a client that
@@ -286,7 +309,10 @@ impl Replica<'_> {
     /// `None` if the copy has [diverged](Outcome::Diverged).
     pub(crate) async fn prepare(&self, peer: &mut Peer, mode: Mode, wants_whole: bool) -> Result<Option<PlannedPass>, SyncError> {
         let head = self.change(|copy| Ok(copy.state().head())).await?;
-        let offer = self.offer(peer, wants_whole).await?;
+        let mut offer = self.offer(peer, wants_whole).await?;
+        if !offer.is_whole && mode != Mode::Replace && self.lacks_old_point(offer.state.restore_points()).await? {
+            offer = self.offer(peer, true).await?;
+        }
         let Offer { summary, is_whole, .. } = offer;
         if !summary.includes_caller && matches!(mode, Mode::Follow | Mode::CatchUp) {
             return Ok(None);
@@ -299,14 +325,27 @@ impl Replica<'_> {
             let mut baseline = Baseline { mode, head, last_rollback: last_rollback(own), has_other_changes: false };
             baseline.check(own)?;
             baseline = Baseline { head: own.head(), has_other_changes: false, ..baseline };
-            let is_merge = peer_role == PeerRole::FormerHome;
+            let is_merge = matches!(peer_role, PeerRole::FormerHome | PeerRole::Ancestor);
             let mut retention = if is_merge { Retention::of_merge(own, &offer.state) } else { retention };
             retention.last_deletion = own.catalogue().expiry_floor(retention.last_deletion);
             let is_locked = retention.is_locked(own);
             let planner = Planner { own, damaged: &copy.damaged_names(), offer: &offer, mode, retention, peer_role, is_locked };
-            Ok(planner.plan()?.map(|plan| PlannedPass { plan, baseline, retention, summary, is_whole }))
+            let Some(plan) = planner.plan()? else { return Ok(None) };
+            copy.session.arriving_points.clone_from(&plan.new_points);
+            Ok(Some(PlannedPass { plan, baseline, retention, summary, is_whole }))
         };
         Ok(self.change(plan).await?)
+    }
+
+    /// The objects of a restore point before the own horizon can be missing from the recent changes.
+    async fn lacks_old_point(&self, offered: Vec<RestorePoint>) -> Result<bool, ArchiveRefusal> {
+        let retention = self.retention;
+        self.change(move |copy| {
+            let own = copy.state().restore_points();
+            let horizon = retention.horizon.max(copy.state().horizon());
+            Ok(offered.iter().any(|point| point.at < horizon && retention.keeps(*point) && !own.contains(point)))
+        })
+        .await
     }
 
     /// An object that the peer has given up stays in the own trash only if it is intact.
@@ -410,6 +449,10 @@ impl Retention {
         }
     }
 
+    fn keeps(self, point: RestorePoint) -> bool {
+        self.rules.is_none_or(|rules| rules.keeps(point))
+    }
+
     /// A client that holds a lock relies on the objects that it has listed.
     fn is_locked(self, state: &State) -> bool {
         self.live_locks(state).next().is_some()
@@ -423,7 +466,11 @@ impl Retention {
 /// Hides what the peer has deleted, and takes its history.
 fn finish(copy: &mut LockedCopy<'_>, plan: Plan, mut baseline: Baseline, retention: Retention) -> Result<Outcome, StoreError> {
     baseline.check(copy.state())?;
-    let Plan { endings, removals, losses, history, hides_objects, damaged_at_peer, .. } = plan;
+    // The collector forgets the arriving points if the state of the copy leaves the cache.
+    if plan.needed_by_points.iter().any(|upload| copy.catalogue().counterpart(*upload).is_none()) {
+        return Err(changed().into());
+    }
+    let Plan { endings, removals, losses, history, hides_objects, damaged_at_peer, new_points, ended_points, .. } = plan;
     if hides_objects && baseline.mode != Mode::Replace {
         let is_locked = retention.is_locked(copy.state());
         if baseline.mode == Mode::Join && (is_locked || baseline.has_other_changes) {
@@ -453,7 +500,10 @@ fn finish(copy: &mut LockedCopy<'_>, plan: Plan, mut baseline: Baseline, retenti
     for (file, periods) in endings {
         edits.extend(copy.catalogue().get(file).map(|object| Edit::periods(object, periods)));
     }
+    let is_reset = history.iter().any(|change| matches!(change, Change::History(Fact::Reset)));
     edits.extend(history.into_iter().map(Edit::Note));
+    let points = copy.state().restore_points().into_iter().filter(|_| is_reset).chain(new_points).map(Fact::Point);
+    edits.extend(points.chain(ended_points.into_iter().map(Fact::PointEnded)).map(Edit::fact));
     if baseline.mode == Mode::Join {
         let has_come_back =
             |fact: &Fact| matches!(fact, Fact::GivenUp(upload) if copy.catalogue().counterpart(*upload).is_some());
@@ -462,6 +512,7 @@ fn finish(copy: &mut LockedCopy<'_>, plan: Plan, mut baseline: Baseline, retenti
         copy.end_run();
     }
     copy.commit(edits)?;
+    copy.session.arriving_points.clear();
     crate::points::deletions_followed();
     Ok(Outcome::Done)
 }

@@ -11,11 +11,11 @@ use bursar_domain::{
 use bursar_wire::{
     archives::Archive,
     query::ReadQuery,
-    repositories::{AcceptLoss, CredentialList, RollBack, SetQuota, command},
+    repositories::{AcceptLoss, CredentialList, RestorePointList, RollBack, SetQuota, command},
 };
 use utoipa_axum::{router::OpenApiRouter, routes};
 
-use super::{ArchiveRef, purge_warnings};
+use super::{ArchiveRef, losses};
 use crate::{
     api::Service,
     auth::authentication::Caller,
@@ -34,6 +34,7 @@ pub(super) fn routes() -> OpenApiRouter<Service> {
         .routes(routes!(resume_credentials))
         .routes(routes!(revoke_credential))
         .routes(routes!(set_quota))
+        .routes(routes!(list_restore_points))
         .routes(routes!(roll_back))
         .routes(routes!(accept_deletions))
         .routes(routes!(accept_loss))
@@ -108,6 +109,21 @@ async fn set_quota(
     service.change_repository(mutation.call, mutation.body.command(id)?).await
 }
 
+/// List the restore points of a repository, or of its mirror.
+#[utoipa::path(get, path = "/api/v1/archives/{id}/restore-points", tag = "archives", operation_id = "list_restore_points",
+    params(("id" = String, Path, description = "The ID or the GUID of the archive."), ReadQuery),
+    security(("token" = ["storage.store_point.read"])),
+    responses((status = 200, description = "The restore points.", body = RestorePointList),
+        (status = 409, description = "The archive is not a restic repository.")))]
+async fn list_restore_points(archive: ArchiveRef, read_request: ReadRequest<ReadQuery>) -> HandlerResult {
+    let view = read_request.view().await?;
+    let row = archive.find(&view)?;
+    if row.repository.is_none() {
+        return Err(Failure::refused(&Rejection::WrongFormat { archive: row.id }, &view));
+    }
+    Ok(response::json(&view, &RestorePointList::of(&view, row)))
+}
+
 /// Return a repository to its state at an earlier time.
 ///
 /// What was deleted since comes back, and what was added since moves to the trash. All credentials that can add objects are
@@ -138,7 +154,7 @@ async fn accept_deletions(
     Bodiless(call): Bodiless,
 ) -> HandlerResult {
     let id = archive.for_change(&service, caller, &call).await?;
-    service.change_repository(call, command(id, Command::AcceptDeletions)).await
+    service.release_trash(call, id, Command::AcceptDeletions).await
 }
 
 /// Give up the damaged objects of a repository, so that restic can repair it.
@@ -161,6 +177,9 @@ async fn accept_loss(
 }
 
 /// Empty the trash of a repository before the end of its delay. This cannot be undone.
+///
+/// Restore points stay. A dry run says what is lost in warnings with the codes `data_lost` and `trash_held`. The request is refused with
+/// `trash_locked` while the lock of the destination holds.
 #[utoipa::path(post, path = "/api/v1/archives/{id}/empty-trash", tag = "archives", operation_id = "empty_trash",
     params(("id" = String, Path, description = "The ID or the GUID of the archive.")),
     security(("token" = ["storage.archive.purge"])),
@@ -172,7 +191,7 @@ async fn empty_trash(
     Bodiless(call): Bodiless,
 ) -> HandlerResult {
     let id = archive.for_change(&service, caller, &call).await?;
-    service.change_repository(call, command(id, Command::EmptyTrash)).await
+    service.release_trash(call, id, Command::EmptyTrash).await
 }
 
 /// Like `purge_archive`, for a repository whose device was deactivated within the delay of the trash, or whose mirror has taken over.
@@ -188,7 +207,7 @@ async fn purge_without_delay(
     Bodiless(call): Bodiless,
 ) -> HandlerResult {
     let id = archive.for_change(&service, caller, &call).await?;
-    let preview = |state: &_, _: &[_]| purge_warnings(state, id);
+    let preview = |state: &_, records: &[_]| losses::of_purge(state, id, records);
     service.change_with_preview(call, command(id, Command::PurgeWithoutDelay), preview).await
 }
 
@@ -196,6 +215,13 @@ impl Service {
     /// Like [`change`](Self::change), and waits a moment until the change is in force on the server.
     async fn change_repository(&self, call: Call, command: domain::Command) -> HandlerResult {
         let result = self.submit_or_dry_run(call.clone(), command).await?;
+        self.respond(self.wait_for_server(result, &call, has_pending_terms).await)
+    }
+
+    async fn release_trash(&self, call: Call, id: ArchiveId, release: Command) -> HandlerResult {
+        let mut result = self.submit_or_dry_run(call.clone(), command(id, release)).await?;
+        result.warn(|_, state| losses::of_held_trash(state, id));
+        result.warn(|_, state| losses::of_trash(state, id));
         self.respond(self.wait_for_server(result, &call, has_pending_terms).await)
     }
 }

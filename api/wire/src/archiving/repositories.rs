@@ -1,6 +1,7 @@
 //! Repositories: the archives that devices write with restic.
 
 mod credentials;
+mod safeguards;
 mod settings;
 
 use bursar_domain::{
@@ -22,6 +23,7 @@ use crate::{
 pub use credentials::{
     AddDevice, Credential, CredentialAccess, CredentialList, CredentialStatus, IssuedCredential, RequestCredential,
 };
+pub use safeguards::{DATA_LOST, RestorePoint, RestorePointList, RestorePolicy, SetRestorePolicy, SetTrashLock, TrashLock};
 pub use settings::{BackupPolicy, ResticSettings, SetBackupPolicy, SetResticSettings, normalized_pem};
 
 /// The code of the warnings in a dry run that name the devices whose files would no longer work.
@@ -59,13 +61,13 @@ pub struct Repository {
     pub quota_bytes: Option<u64>,
     /// Whether the quota is that of the device's group.
     pub quota_inherited: bool,
-    /// Bytes in the trash.
+    /// Bytes in the trash, without those that only restore points keep.
     pub trash_bytes: u64,
     /// Whether a mass deletion keeps the trash from expiring.
     pub trash_held: bool,
     /// When the oldest deletions in the trash expire, RFC 3339 in UTC; null if it is empty or held.
     pub trash_expires_at: Option<String>,
-    /// The earliest time for a rollback; null before `restic init`.
+    /// The earliest time for a rollback, except to a restore point; null before `restic init`.
     pub earliest_rollback: Option<String>,
     /// The time to which the repository is being rolled back; null if no rollback is running.
     pub rolling_back_to: Option<String>,

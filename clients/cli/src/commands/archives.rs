@@ -12,6 +12,7 @@ pub(super) mod promotion;
 mod put;
 mod refusals;
 pub(super) mod repositories;
+mod restore_points;
 mod rollback;
 mod tickets;
 pub(crate) mod views;
@@ -32,7 +33,7 @@ use serde::Serialize;
 use super::moves;
 use crate::{
     CommandEnvironment,
-    failure::{Exit, Failure},
+    failure::Failure,
     fields::list_help,
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, ListOptions, Options, VersionOptions},
@@ -217,15 +218,14 @@ struct ArchiveWithIntegrity {
 
 async fn show(session: &mut Session<'_>, archive: &ArchiveReference, version: &VersionOptions) -> Result<(), Failure> {
     let archive = archive.find(session, version).await?;
-    let answer = session.client.get(&format!("{}/integrity", archive.api_path()), &version.query()).await;
-    let integrity = match answer.map_err(Failure::from) {
-        // Nodes of older releases lack the route.
-        Err(failure) if failure.exit == Exit::NotFound => ArchiveIntegrity::default(),
-        answer => answer?.json()?,
-    };
+    let integrity: ArchiveIntegrity = session.read_if_supported(&format!("{}/integrity", archive.api_path()), version).await?;
     let mut details = archive.details();
     let damage = details.iter().position(|(name, _)| *name == "damage").unwrap_or(details.len());
     details.insert(damage, ("verified", output::or_dash(integrity.verified_at.as_ref())));
+    if let Some(row) = details.iter().position(|(name, _)| *name == "earliest rollback") {
+        let points = session.read_if_supported(&restore_points::path(&archive), version).await?;
+        details.insert(row + 1, ("restore points", restore_points::summary(&points)));
+    }
     session.show(&ArchiveWithIntegrity { archive, integrity }, || output::details(details))?;
     session.show_version(version)
 }

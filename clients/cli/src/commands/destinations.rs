@@ -84,7 +84,7 @@ pub enum DestinationCommand {
     Balance(Balance),
     /// Show or change how long a destination keeps the archives of deactivated devices and the copies of moves
     ArchivePolicy(ArchivePolicyCommand),
-    /// Show or change the address of a destination for restic, and the delay of its trash
+    /// Show or change the address of a destination for restic, its trash, its restore points and their lock
     Restic(ResticCommand),
     /// Remove an unused destination
     Remove {

@@ -186,9 +186,12 @@ impl Session<'_> {
     }
 
     pub fn show_dry_run(&mut self, answer: &Answer) -> Result<(), Failure> {
-        let dry_run: DryRun = answer.json()?;
+        self.show_dry_run_result(&answer.json()?)
+    }
+
+    pub(crate) fn show_dry_run_result(&mut self, dry_run: &DryRun) -> Result<(), Failure> {
         self.console.eprintln("dry run, nothing was changed; resulting events:")?;
-        self.show(&dry_run, || {
+        self.show(dry_run, || {
             let rows = dry_run.events.iter().map(|event| vec![event.cursor.clone(), event.kind.clone(), event.summary.clone()]);
             let mut text =
                 format!("{}\noutcome: {}", output::table(&["cursor", "kind", "summary"], rows), predicted(&dry_run.outcome));

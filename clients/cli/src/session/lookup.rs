@@ -21,6 +21,18 @@ impl Session<'_> {
         Ok(self.client.get(path, &ReadQuery::default()).await?.json()?)
     }
 
+    /// The default if the node is of an older release, and lacks the route.
+    pub(crate) async fn read_if_supported<T: DeserializeOwned + Default>(
+        &self,
+        path: &str,
+        version: &VersionOptions,
+    ) -> Result<T, Failure> {
+        match self.client.get(path, &version.query()).await.map_err(Failure::from) {
+            Err(failure) if failure.exit == Exit::NotFound => Ok(T::default()),
+            answer => Ok(answer?.json()?),
+        }
+    }
+
     /// Reads an object and its subresource `part`.
     pub async fn read_part<N: ApiObject, T: DeserializeOwned>(&self, reference: &str, part: &str) -> Result<(N, T), Failure> {
         let read = async {

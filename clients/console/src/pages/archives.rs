@@ -39,6 +39,7 @@ pub(super) const AREA: Area = Area {
                 ("read_archive_integrity", "archive show"),
                 ("read_archive_failback", "archive failback"),
                 ("list_credentials", "credential list"),
+                ("list_restore_points", "archive restore-points"),
             ]),
     ],
     actions: &[&PLACE, &MOVE, &PURGE],
@@ -134,6 +135,7 @@ async fn show(context: &Context) -> Result<Page> {
         .section(section)
         .optional_section(mirrors::of_archive(&archive))
         .optional_section(repositories::section(&archive))
+        .optional_section(repositories::restore_points::section(context, &archive).await?)
         .optional_section(repositories::credentials::section(context, &archive).await?)
         .optional_section(moves::of_archive(context, id).await?))
 }

@@ -43,6 +43,8 @@ pub(super) const AREA: Area = Area {
                 ("read_destination", "destination show"),
                 ("read_archive_policy", ""),
                 ("read_restic_settings", ""),
+                ("read_restore_policy", ""),
+                ("read_trash_lock", ""),
                 ("read_mirror_settings", ""),
             ]),
         Route::new("/storage/destinations/{id}/balance", |context| Box::pin(balance::show(context)))

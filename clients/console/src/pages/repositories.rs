@@ -1,6 +1,7 @@
 //! What the page of an archive shows and offers if it is a restic repository.
 
 pub(super) mod credentials;
+pub(super) mod restore_points;
 pub(super) mod settings;
 
 use bursar_domain::Permission;
@@ -31,6 +32,8 @@ pub(super) const AREA: Area = Area {
         &EMPTY_TRASH,
         &PURGE_WITHOUT_DELAY,
         &settings::EDIT_DESTINATION,
+        &settings::EDIT_RESTORE_POINTS,
+        &settings::EDIT_LOCK,
         &settings::EDIT_GROUP,
     ],
 };
@@ -67,8 +70,7 @@ pub(super) fn section(archive: &Archive) -> Option<Section> {
         .fact("Quota", Cell::text(sizes::display_limit(repository.quota_bytes)).and(origin))
         .fact("Trash", Cell::size(repository.trash_bytes).and(expiry))
         .fact("Earliest rollback", repository.earliest_rollback.as_deref().and_then(whole_second_from));
-    let held =
-        "A key or most of the backups were deleted. Roll back if necessary. The trash is kept until you accept the deletions.";
+    let held = "Most of the backups, or the last key, were deleted. Roll back if necessary. The trash is kept until you accept the deletions.";
     Some(
         Section::new("repository", "restic repository")
             .notice(Tone::Bad, repository.trash_held.then(|| Cell::text(held)))
@@ -129,12 +131,17 @@ fn whole_second_from(time: &str) -> Option<Cell> {
 }
 
 async fn roll_back(context: &Context) -> Result<Dialog> {
+    let time = match context.parameter("point") {
+        // A field for times would drop its milliseconds.
+        Some(point) => Field::text("/to", "Restore point").initial(point),
+        None => Field::time("/to", "Time"),
+    };
     Ok(dialog("Roll back", Method::POST, "rollback", &read(context).await?)
         .description(
             "What was deleted since this time comes back, and later backups move to the trash. The device needs a new credential \
              afterwards. To see the result first, add a credential for restoring as of this time.",
         )
-        .field(Field::time("/to", "Time").required().refused_as(&["outside_trash"]).option("--to")))
+        .field(time.required().refused_as(&["outside_trash"]).option("--to")))
 }
 
 async fn accept_deletions(context: &Context) -> Result<Dialog> {
@@ -159,7 +166,7 @@ async fn accept_loss(context: &Context) -> Result<Dialog> {
 
 async fn empty_trash(context: &Context) -> Result<Dialog> {
     Ok(dialog("Empty the trash of", Method::POST, "empty-trash", &read(context).await?)
-        .description("No rollback can bring the deleted backups back afterwards.")
+        .description("No rollback can bring the deleted backups back afterwards, except to a restore point.")
         .destructive())
 }
 

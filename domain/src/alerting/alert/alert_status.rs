@@ -70,6 +70,7 @@ pub fn alert_status(state: &State, kind: Kind, subject: ObjectRef) -> AlertStatu
         (Kind::MirrorBehind | Kind::PromotionNeeded | Kind::FailbackNeeded, ObjectRef::Destination(id)) => {
             mirror::alert_status(state, kind, id)
         }
+        (Kind::TrashUnlocking, ObjectRef::Destination(id)) => repository::lock_status(state, id),
         (Kind::UnknownCopies, ObjectRef::StorePoint(id)) => unknown_copies(state, id),
         (Kind::StorePointUnwritable, ObjectRef::StorePoint(id)) => store_point_unwritable(state, id),
         (Kind::ScrubOverdue, ObjectRef::StorePoint(id)) => scrub_overdue(state, id),

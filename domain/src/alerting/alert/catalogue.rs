@@ -619,17 +619,18 @@ catalogue! {
         remedy: &[
             Step::checked(Check::Ended, "Run `restic forget --prune` on the device, or raise the quota.")
                 .with("bursar archive quota ARCHIVE SIZE"),
-            Step::manual("If the trash takes the room, wait until it expires, or empty it.").with("bursar archive empty-trash ARCHIVE"),
+            Step::manual("If the trash takes the room, wait until it expires. Empty it only if no backup in it is needed: after a mass deletion, it can have the only good ones.")
+                .with("bursar archive empty-trash ARCHIVE"),
         ],
         ..WARNING
     },
     MassDeletion = "mass_deletion" => Entry {
         name: "Mass deletion",
         text: "A deletion endangers the backups in an archive: OWNER",
-        cause: "Within one day, a device or a rollback has deleted most of the data, the snapshots of most days, or a key.",
-        effects: "The deleted objects are in the trash, which does not expire until an operator decides.",
+        cause: "Within one day, a device or a rollback has deleted the snapshots of most days, nearly all data, or the last key.",
+        effects: "The deleted objects are in the trash, and neither that nor a restore point expires until an operator decides.",
         remedy: &[
-            Step::manual("If the device may be compromised, return the repository to a time before the deletion.")
+            Step::manual("If the device may be compromised, return the repository to a time before the deletions began, or to a restore point.")
                 .with("bursar archive rollback ARCHIVE --to TIME"),
             Step::checked(Check::Ended, "If `restic check` passes and no wanted snapshot is missing, accept the deletions.").with("bursar archive accept-deletions ARCHIVE"),
         ],
@@ -788,6 +789,31 @@ catalogue! {
         effects: "The backups of each device are split between two archives, and the newest ones may have only one copy.",
         remedy: &[Step::checked(Check::Ended, "Join the two archives of each device. The alert ends when the homes have all backups.")
             .with("bursar destination failback DESTINATION --wait")],
+        ..CRITICAL
+    },
+    EarlyDeletion = "early_deletion" => Entry {
+        name: "Early deletion",
+        text: "Backups are deleted early in NAME",
+        cause: "A user has emptied a trash, has purged a repository before its time, or has shortened the trash or the restore points.",
+        effects: "Backups cannot be restored from this destination for as long as it has promised. Their other copy may still have them.",
+        remedy: &[
+            Step::manual("Check in the journal who did it, and whether there were further deletions.").with("bursar event list"),
+            Step::manual("If it was not intended, revoke the tokens of that account. Then lock the trash, also in the destination of the mirrors.")
+                .with("bursar destination restic DESTINATION --trash-lock on"),
+        ],
+        is_incident: true,
+        ..WARNING
+    },
+    TrashUnlocking = "trash_unlocking" => Entry {
+        name: "Trash lock ending",
+        text: "The lock of the trash is ending: NAME",
+        cause: "A user has turned the lock of a destination off. It holds until the delay of the trash has passed.",
+        effects: "Afterwards, one account can delete the backups of the destination at once.",
+        remedy: &[
+            Step::manual("Check in the journal who did it.").with("bursar event list"),
+            Step::checked(Check::Ended, "If it was not intended, revoke the tokens of that account, and turn the lock on again.")
+                .with("bursar destination restic DESTINATION --trash-lock on"),
+        ],
         ..CRITICAL
     },
 }

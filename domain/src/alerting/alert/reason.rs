@@ -103,6 +103,8 @@ reasons! {
     NotDeleted = "not_deleted" => "no deletion explains it",
     NoCompleteRound = "no_complete_round" => "the scrub has completed no round for two of its intervals",
     HomeReturned = "home_returned" => "homes have returned after their mirrors took over",
+    Overridden = "overridden" => "a delay or a restore point was cut short",
+    LockTurnedOff = "lock_turned_off" => "a user has turned the lock off",
 }
 
 impl Reason {

@@ -77,7 +77,7 @@ pub(crate) fn space_changed(draft: &mut Draft<'_>, server: ServerId) {
     update(draft, &others);
 }
 
-fn is_firing(state: &State, kind: Kind, subject: ObjectRef) -> bool {
+pub(crate) fn is_firing(state: &State, kind: Kind, subject: ObjectRef) -> bool {
     state.alerts().find(&(kind, subject)).is_some_and(|alert| alert.is_firing())
 }
 
@@ -192,6 +192,10 @@ pub(crate) fn identity_provider_changed(draft: &mut Draft<'_>, provider: Identit
 /// Updates the alerts about the mirrors of a destination's archives.
 pub(crate) fn mirrors_changed(draft: &mut Draft<'_>, destination: DestinationId) {
     update(draft, &[Kind::MirrorBehind, Kind::PromotionNeeded, Kind::FailbackNeeded].map(|kind| (kind, destination.into())));
+}
+
+pub(crate) fn trash_lock_changed(draft: &mut Draft<'_>, destination: DestinationId) {
+    update(draft, &[(Kind::TrashUnlocking, destination.into())]);
 }
 
 /// The kinds of alerts that follow from the state of an archive.

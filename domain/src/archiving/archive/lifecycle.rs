@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::{
     access::{Required, check_required},
+    actor::Actor,
     alert,
     archive_move::{self, End},
     decision::{EVENTS_MAX, Outcome, Reply},
@@ -14,7 +15,7 @@ use crate::{
     nouns::{ArchiveId, DeviceId, ObjectRef, ServerId, StorePointId},
     permission::Permission,
     rejection::{Rejection, check_count},
-    repository,
+    repository::{self, DeletionCause, DeletionPlan},
     state::{Stamp, State},
     store_point,
     time::Timestamp,
@@ -36,13 +37,15 @@ pub fn can_advance(state: &State, archive: &Archive, now: Timestamp) -> bool {
         _ if store_point::is_retired(state, archive.home.store_point) => true,
         Status::Expired { .. } => {
             let is_wanted = archive.is_mirror() && !mirror::can_be_deleted(state, archive);
-            is_due
-                && !is_wanted
-                && store_point::is_online(state, archive.home.store_point)
-                && busy_server(state, archive).is_none()
+            is_due && !is_wanted && !repository::must_outlast_its_period(state, archive) && !is_deletion_blocked(state, archive)
         }
         _ => is_due,
     }
+}
+
+/// Whether its store point is offline, or a server is busy.
+pub(crate) fn is_deletion_blocked(state: &State, archive: &Archive) -> bool {
+    !store_point::is_online(state, archive.home.store_point) || busy_server(state, archive).is_some()
 }
 
 /// A server that cannot take the deletion of the archive, or of one of its mirrors.
@@ -76,7 +79,11 @@ pub(super) fn advance(draft: &mut Draft<'_>, archives: &[ArchiveId]) -> Outcome 
                 let until = now.plus_ms(Policy::of(state, archive.destination).expired_ms());
                 draft.emit(Event::StatusChanged { archive: *id, status: Status::Expired { until } }.into());
             }
-            Status::Expired { .. } => request_deletion(draft, &archive),
+            Status::Expired { .. } => {
+                let plan = DeletionPlan::of(state, &archive, DeletionCause::Expiry, now)?;
+                request_deletion(draft, &archive, &plan);
+                plan.raise_alerts(draft);
+            }
             Status::Creating | Status::Active | Status::Deleting => {}
         }
     }
@@ -86,14 +93,16 @@ pub(super) fn advance(draft: &mut Draft<'_>, archives: &[ArchiveId]) -> Outcome 
 pub(super) fn purge(draft: &mut Draft<'_>, id: ArchiveId) -> Outcome {
     let now = draft.now();
     let state = draft.state();
-    match repository::protected_until(state, existing(state, id)?, now) {
+    let archive = existing(state, id)?;
+    let plan = DeletionPlan::of(state, archive, DeletionCause::Purge, now)?;
+    match repository::protected_until(state, archive, now) {
         Some(until) => Err(Rejection::TrashDelay { archive: id, until }),
-        None => purge_now(draft, id),
+        None => purge_now(draft, id, &plan),
     }
 }
 
 /// Ignores the delay of a repository's trash.
-pub(crate) fn purge_now(draft: &mut Draft<'_>, id: ArchiveId) -> Outcome {
+pub(crate) fn purge_now(draft: &mut Draft<'_>, id: ArchiveId, plan: &DeletionPlan) -> Outcome {
     let actor = draft.actor();
     let state = draft.state();
     let archive = existing(state, id)?.clone();
@@ -105,6 +114,7 @@ pub(crate) fn purge_now(draft: &mut Draft<'_>, id: ArchiveId) -> Outcome {
         Status::Active if archive.is_mirror() && mirror::partner(state, &archive).is_none() => {}
         Status::Lost { .. } => {
             remove(draft, &archive);
+            plan.raise_alerts(draft);
             return Ok(Reply::removed(id));
         }
         Status::Cold { .. } | Status::Expired { .. } => {}
@@ -116,14 +126,20 @@ pub(crate) fn purge_now(draft: &mut Draft<'_>, id: ArchiveId) -> Outcome {
         Status::Active => return Err(Rejection::ArchiveInUse { archive: id }),
         Status::Creating => return Err(Rejection::ArchiveUnavailable { archive: id }),
     }
-    for mirror in mirror::all_of(state, &archive) {
-        check_required(state, actor, &Required::permission(Permission::ArchivePurge, state.place_of(mirror.id.into())))?;
-    }
+    check_may_purge_mirrors(state, actor, &archive)?;
     if let Some(server) = busy_server(state, &archive) {
         return Err(Rejection::ServerBusy { server });
     }
-    request_deletion(draft, &archive);
+    request_deletion(draft, &archive, plan);
+    plan.raise_alerts(draft);
     Ok(Reply::changed(id))
+}
+
+pub(crate) fn check_may_purge_mirrors(state: &State, actor: Actor, source: &Archive) -> Result<(), Rejection> {
+    for mirror in mirror::all_of(state, source) {
+        check_required(state, actor, &Required::permission(Permission::ArchivePurge, state.place_of(mirror.id.into())))?;
+    }
+    Ok(())
 }
 
 /// Makes the archives of a device cold or active, after it was deactivated or reactivated.
@@ -158,15 +174,27 @@ fn protection_end(state: &State, archive: &Archive, now: Timestamp) -> Option<Ti
 }
 
 pub(super) fn status_changed(state: &mut State, id: ArchiveId, status: Status, stamp: Stamp) {
-    let protection_end = state.archives().get(id).and_then(|archive| protection_end(state, archive, stamp.at));
     change(state, id, stamp, |row| {
         row.status = status;
-        match (status, &mut row.repository) {
-            (Status::Cold { .. }, Some(repository)) => repository.trash.protected_until = protection_end,
-            (Status::Active, Some(repository)) => repository.trash.protected_until = None,
-            _ => {}
+        if let Some(mirror) = row.as_mirror.as_mut().filter(|_| status == Status::Active) {
+            mirror.is_source_deleted = false;
         }
     });
+    let Some(archive) = state.archives().get(id).filter(|_| matches!(status, Status::Cold { .. } | Status::Active)) else {
+        return;
+    };
+    let mirrors = mirror::all_of(state, archive).filter(|_| state.level() >= Level::SEVENTH);
+    let mut delays = Vec::new();
+    for copy in mirrors.chain([&**archive]) {
+        delays.push((copy.id, protection_end(state, copy, stamp.at).filter(|_| status != Status::Active)));
+    }
+    for (copy, until) in delays {
+        state.tables.change_archive(copy, |row| {
+            if let Some(repository) = &mut row.repository {
+                repository.trash.protected_until = until;
+            }
+        });
+    }
 }
 
 /// Restarts the last period of expired archives, because their devices may have been reactivated in the lost records.
@@ -230,13 +258,18 @@ pub(crate) fn store_point_abandoned(draft: &mut Draft<'_>, store_point: StorePoi
     }
 }
 
-/// The mirrors of an archive are deleted with it.
-fn request_deletion(draft: &mut Draft<'_>, archive: &Archive) {
+/// The mirrors of an archive are deleted with it, unless the plan keeps them.
+fn request_deletion(draft: &mut Draft<'_>, archive: &Archive, plan: &DeletionPlan) {
     end_move(draft, archive);
     draft.emit(Event::DeletionRequested { archive: archive.id, home: archive.home }.into());
     alert::archive_changed(draft, archive.id);
     let mirrors: Vec<_> = mirror::all_of(draft.state(), archive).cloned().collect();
-    mirrors.iter().for_each(|mirror| request_deletion(draft, mirror));
+    for mirror in &mirrors {
+        match plan.keeps_until(mirror.id) {
+            Some(until) => draft.emit(Event::Mirror { archive: mirror.id, event: mirror::Event::SourceDeleted { until } }.into()),
+            None => request_deletion(draft, mirror, plan),
+        }
+    }
 }
 
 fn end_move(draft: &mut Draft<'_>, archive: &Archive) {

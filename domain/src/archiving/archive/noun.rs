@@ -121,6 +121,9 @@ impl NounEvent for Event {
         Repository(RepositoryEvent::LossRecorded) => "archive.loss_recorded",
         Repository(RepositoryEvent::CredentialsSetAside) => "archive.credentials_set_aside",
         Repository(RepositoryEvent::CredentialsReinstated) => "archive.credentials_reinstated",
+        Repository(RepositoryEvent::RestorePointsReported) => "archive.restore_points_reported",
+        Repository(RepositoryEvent::RestorePointsDue) => "archive.restore_points_due",
+        Repository(RepositoryEvent::ExpiryDeferred) => "archive.expiry_deferred",
         Mirror(MirrorEvent::Placed) => "archive.mirror_placed",
         Mirror(MirrorEvent::LinkIssued) => "archive.link_issued",
         Mirror(MirrorEvent::LinkStored) => "archive.link_stored",
@@ -135,6 +138,7 @@ impl NounEvent for Event {
         Mirror(MirrorEvent::Returned) => "archive.returned",
         Mirror(MirrorEvent::FailbackStarted) => "archive.failback_started",
         Mirror(MirrorEvent::FailedBack) => "archive.failed_back",
+        Mirror(MirrorEvent::SourceDeleted) => "archive.source_deleted",
     }
 
     fn subject(&self) -> ObjectRef {

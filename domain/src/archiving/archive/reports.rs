@@ -1,34 +1,148 @@
-//! The rules for the reports of storage servers.
+//! The reports of storage servers, and their rules.
 //!
 //! A server derives its reports from a projection that can be old, and repeats them if it gets no answer. A report that does not
 //! fit the state is therefore ignored, and does not reject the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
+
 use crate::{
     alert, archive_move,
-    cluster::own_certificates,
+    cluster::own_certificates::{self, OwnCertificate},
+    cursor::Cursor,
     decision::{EVENTS_MAX, Outcome, Reply},
     draft::Draft,
     ids::ArchiveGuid,
+    level::Level,
     mirror,
-    nouns::{ArchiveId, ServerId},
+    nouns::{ArchiveId, MoveId, ServerId, StorePointId},
     rejection::check_count,
-    repository, server,
+    repository::{self, ClientReport, KeptPoints, Receipt, Usage},
+    server,
     state::State,
-    store_point,
+    store_point::{self, Space, WriteObstacle},
     text::{Address, Text},
     unknown_copy,
     upgrade::Machine,
 };
 
-use super::{AccessSummary, Archive, CopyId, Damage, Event, Report, Status, device_changed, lifecycle, with_guid};
+use super::{AccessSummary, Archive, CopyId, Damage, Event, Generation, Size, Status, device_changed, lifecycle, with_guid};
 
 /// The maximum number of reports in a command. Each can cause a few events.
 pub const REPORTS_MAX: u32 = 200;
 const ERROR_CHARACTERS_MAX: usize = 500;
 /// A scrub with a short interval must not fill the journal.
 const VERIFICATIONS_APART_MS: u64 = 60 * 60_000;
+
+/// What a storage server has done or found.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum Report {
+    /// The result of [`Action::Create`](super::Action::Create).
+    Created {
+        copy: CopyId,
+    },
+    /// The result of [`Action::Delete`](super::Action::Delete).
+    Deleted {
+        copy: CopyId,
+    },
+    Size {
+        copy: CopyId,
+        size: Size,
+    },
+    /// `None` if all objects match their hashes.
+    Integrity {
+        copy: CopyId,
+        damage: Option<Damage>,
+    },
+    /// The file system of a store point.
+    Space {
+        store_point: StorePointId,
+        space: Space,
+    },
+    /// The address of its device port, not validated yet. Without one, devices use the transfer port.
+    DeviceAddress(Option<String>),
+    /// `generation` is that of the new copy, because a restore of the authority can reuse the id.
+    Move {
+        id: MoveId,
+        generation: Generation,
+        progress: archive_move::Progress,
+    },
+    /// The result of [`Action::Audit`](super::Action::Audit), after its findings. From feature level 6 on, like the variants below.
+    Audited {
+        copy: CopyId,
+    },
+    /// The work on a copy keeps failing. Without a move, the copy is a home.
+    JobFailed {
+        copy: CopyId,
+        of_move: Option<MoveId>,
+        detail: String,
+    },
+    Accessed {
+        guid: ArchiveGuid,
+        summary: AccessSummary,
+    },
+    /// `None` if the store point takes writes.
+    WriteObstacle {
+        store_point: StorePointId,
+        obstacle: Option<WriteObstacle>,
+    },
+    /// The store points that a new epoch has taken from the server, with the paths of their directories.
+    DroppedStorePoints(Vec<(StorePointId, String)>),
+    /// The result of a task in [`Tasks::terms`](super::Tasks::terms).
+    TermsStored(Receipt),
+    /// The server lacks the terms of a repository that it has confirmed.
+    TermsLost {
+        copy: CopyId,
+    },
+    Usage {
+        copy: CopyId,
+        usage: Usage,
+    },
+    Mirror {
+        copy: CopyId,
+        report: mirror::Report,
+    },
+    /// From feature level 7 on, like the variants below.
+    Client(ClientReport),
+    /// The certificate in `[device_certificate]`.
+    OwnCertificate(Option<OwnCertificate>),
+    /// The scrub has read all objects, and has reported the damaged ones.
+    Verified {
+        copy: CopyId,
+    },
+    /// Whether the scrub has completed no round for two of its intervals.
+    ScrubOverdue {
+        store_point: StorePointId,
+        is_overdue: bool,
+    },
+    /// `terms` is the position of the terms that say which points the copy keeps.
+    RestorePoints {
+        copy: CopyId,
+        terms: Cursor,
+        kept: KeptPoints,
+    },
+}
+
+impl Report {
+    /// The feature level that introduced the report.
+    pub const fn level(&self) -> Level {
+        match self {
+            Self::Created { .. } | Self::Deleted { .. } | Self::Size { .. } | Self::Integrity { .. } => Level::FIFTH,
+            Self::Move { progress: archive_move::Progress::Merged, .. } => Level::SIXTH,
+            Self::Move { progress: archive_move::Progress::Failed(archive_move::Failure::SourceBusy), .. } => Level::SEVENTH,
+            Self::Space { .. } | Self::DeviceAddress(_) | Self::Move { .. } => Level::FIFTH,
+            Self::Audited { .. } | Self::JobFailed { .. } | Self::Accessed { .. } => Level::SIXTH,
+            Self::WriteObstacle { .. } | Self::DroppedStorePoints(_) => Level::SIXTH,
+            Self::Mirror { report: mirror::Report::Progress(mirror::Progress { taken_back: Some(_), .. }), .. } => Level::SEVENTH,
+            Self::Usage { usage, .. } if usage.needs_seventh_level() => Level::SEVENTH,
+            Self::RestorePoints { .. } => Level::SEVENTH,
+            Self::TermsStored(_) | Self::TermsLost { .. } | Self::Usage { .. } | Self::Mirror { .. } => Level::SIXTH,
+            Self::Client(_) | Self::OwnCertificate(_) | Self::Verified { .. } | Self::ScrubOverdue { .. } => Level::SEVENTH,
+        }
+    }
+}
 
 pub(super) fn record(draft: &mut Draft<'_>, server: ServerId, reports: &[Report]) -> Outcome {
     check_count("reports", reports.len(), REPORTS_MAX)?;
@@ -95,6 +209,11 @@ pub(super) fn record(draft: &mut Draft<'_>, server: ServerId, reports: &[Report]
                 if let Some(archive) = repository_at_home(draft.state(), server, *copy) {
                     repository::record_usage(draft, archive, *usage);
                     repositories.insert(archive);
+                }
+            }
+            Report::RestorePoints { copy, terms, kept } => {
+                if let Some(archive) = repository_at_home(draft.state(), server, *copy) {
+                    repository::record_restore_points(draft, archive, *terms, kept);
                 }
             }
             Report::Client(report) => repository::record_client_report(draft, server, report),

@@ -62,6 +62,7 @@ impl Event {
             Self::Returned => write!(f, "the superseded {archive} is readable again, and is kept"),
             Self::FailbackStarted { mirror, .. } => write!(f, "{archive} is taking back the backups of {mirror}"),
             Self::FailedBack { mirror } => write!(f, "{archive} has taken back all backups of {mirror}"),
+            Self::SourceDeleted { until } => write!(f, "the {mirror}{archive} outlives its source, at least until {until}"),
         }
     }
 }

@@ -122,7 +122,8 @@ fn damage_of<'s>(archive: &'s Archive, remaining: &Archive) -> Option<Loss<'s>> 
     Some(Loss { archive, extent: Extent::Objects(count), bytes })
 }
 
-/// Without the trash, whose delay differs between the two copies.
+/// Without the trash and the restore points, whose periods differ between the two copies.
 fn live_bytes(archive: &Archive) -> u64 {
-    archive.size.bytes.saturating_sub(archive.repository.as_ref().map_or(0, |repository| repository.usage.trash_bytes))
+    let past = archive.repository.as_ref().map_or(0, |it| it.usage.trash_bytes.saturating_add(it.restore_points.kept.bytes));
+    archive.size.bytes.saturating_sub(past)
 }

@@ -164,9 +164,8 @@ pub(super) fn start(draft: &mut Draft<'_>, id: ArchiveId) -> Outcome {
         check_required(state, actor, &Required::permission(permission, Place::of_destination(state, live.destination)))?;
     }
     // They expire afterwards.
-    for mirror in all_of(state, &former).chain(all_of(state, &live)) {
-        check_required(state, actor, &Required::permission(Permission::ArchivePurge, state.place_of(mirror.id.into())))?;
-    }
+    archive::check_may_purge_mirrors(state, actor, &former)?;
+    archive::check_may_purge_mirrors(state, actor, &live)?;
     // A mirror is deleted with its source, whose period can be the shorter one.
     if former.status != Status::Active {
         return Err(Rejection::DeviceDeactivated { device: former.device });
@@ -212,7 +211,14 @@ pub(super) fn started(state: &mut State, id: ArchiveId, mirror: ArchiveId, seal:
     archive::change(state, id, stamp, |_| {});
     archive::change(state, mirror, stamp, |row| {
         // It counts as complete, so that another promotion prefers it to a mirror of the stale home.
-        let as_mirror = Mirror { source, is_complete: true, behind_since: Some(stamp.at), error: None, hands_back: Some(seal) };
+        let as_mirror = Mirror {
+            source,
+            is_complete: true,
+            behind_since: Some(stamp.at),
+            error: None,
+            hands_back: Some(seal),
+            is_source_deleted: false,
+        };
         row.as_mirror = Some(Box::new(as_mirror));
         row.takeover = None;
         row.promotion = None;

@@ -12,8 +12,8 @@ use crate::{archive::Archive, cursor::Cursor, draft::Draft, level::Level, nouns:
 
 use super::{Batch, Repository, Trash, Usage, find, next_cursor, terms};
 
-/// A smaller error does not justify a rewrite of the times.
-const TOLERANCE_MS: u64 = 60_000;
+/// A smaller difference between two clocks justifies neither a rewrite of the times, nor the deferral of an expiry.
+pub(super) const TOLERANCE_MS: u64 = 60_000;
 
 /// An order to move back the times that are later than `at`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,10 +49,7 @@ pub(super) fn check(draft: &mut Draft<'_>, id: ArchiveId, usage: Usage) -> bool 
 }
 
 fn can_request(state: &State, archive: &Archive, repository: &Repository) -> bool {
-    terms::can_have_terms(archive)
-        && !archive.is_mirror()
-        && !repository.awaits_receipt
-        && terms::has_room(state, archive.home.server)
+    !archive.is_mirror() && terms::can_order(state, archive, repository)
 }
 
 fn request(draft: &mut Draft<'_>, id: ArchiveId, reported: Timestamp) {

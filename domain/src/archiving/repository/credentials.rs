@@ -160,7 +160,7 @@ pub(crate) fn issue(draft: &mut Draft<'_>, issuance: &Issuance) -> Outcome {
         return Err(Rejection::RollbackRunning { archive: id });
     }
     if let Access::RestoreAt(time) = access {
-        trash::check_time(id, repository, time, now)?;
+        trash::check_time(state, id, time, now)?;
     }
     check_count("credentials", repository.credentials.len() + 1, CREDENTIALS_MAX)?;
     let credential = Credential {

@@ -102,6 +102,14 @@ impl Event {
             Self::TrashHeld => write!(f, "trash of {archive} held after a mass deletion"),
             Self::DeletionsAccepted => write!(f, "deletions in {archive} accepted"),
             Self::TrashExpired { horizon } => write!(f, "trash of {archive} expired up to {horizon}"),
+            Self::ExpiryDeferred { horizon, .. } => {
+                write!(f, "trash of {archive} kept from {horizon} on, because its delay has not ended by the clock of its server")
+            }
+            Self::RestorePointsReported { kept } => {
+                let plural = if kept.points.len() == 1 { "" } else { "s" };
+                write!(f, "{archive} has {} restore point{plural} in {}", kept.points.len(), wording::bytes(kept.bytes))
+            }
+            Self::RestorePointsDue { at } => write!(f, "restore points of {archive} end if their period was over at {at}"),
             Self::TrashEmptied => write!(f, "trash of {archive} emptied before the end of its delay"),
             Self::DelayOverridden => write!(f, "{archive} is purged before the end of the delay of its trash"),
             Self::RollbackRequested { rollback } => write!(f, "{archive} is being rolled back to {}", rollback.to),

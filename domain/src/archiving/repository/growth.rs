@@ -36,15 +36,20 @@ pub(crate) fn note_size(archive: &mut Archive, now: Timestamp) {
 pub(crate) fn describe_growth(state: &State, store_point: StorePointId) -> Option<String> {
     let mut grown = Vec::new();
     let mut trash_bytes = None;
+    let mut point_bytes: u64 = 0;
     for archive in archive::on_store_point(state, store_point) {
         let Some(repository) = &archive.repository else { continue };
         trash_bytes = Some(repository.usage.trash_bytes.saturating_add(trash_bytes.unwrap_or(0)));
+        point_bytes = point_bytes.saturating_add(repository.restore_points.kept.bytes);
         let recent = repository.baseline.filter(|baseline| state.time().since_ms(baseline.at) <= 2 * PERIOD_MS);
         if let Some(baseline) = recent.filter(|baseline| baseline.bytes < archive.size.bytes) {
             grown.push((archive.size.bytes - baseline.bytes, archive.device));
         }
     }
-    let trash = format!("trash: {}", wording::size(trash_bytes?));
+    let mut trash = format!("trash: {}", wording::size(trash_bytes?));
+    if point_bytes > 0 {
+        trash = format!("{trash}; restore points: {}", wording::size(point_bytes));
+    }
     grown.sort_unstable_by_key(|(bytes, device)| (Reverse(*bytes), *device));
     let mut named = Vec::new();
     for (bytes, device) in grown.into_iter().take(NAMED_MAX) {

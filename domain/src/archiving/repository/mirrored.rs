@@ -50,12 +50,16 @@ fn inherit_loss(state: &mut State, heir: ArchiveId, mirror: ArchiveId) {
 pub(crate) fn rebuild_from(state: &mut State, id: ArchiveId, mirror: ArchiveId) {
     note_gap(state, mirror);
     inherit_loss(state, id, mirror);
-    let Some(earliest) = find(state, mirror).map(|(_, repository)| repository.trash.earliest_time()) else { return };
+    let Some((_, of_mirror)) = find(state, mirror) else { return };
+    let earliest = of_mirror.trash.earliest_time();
+    let kept = of_mirror.restore_points.kept.clone();
     change(state, id, |own| {
         if earliest > own.trash.earliest_time() {
             own.trash.complete_from = Some(earliest);
         }
-        own.rollback = own.rollback.filter(|rollback| rollback.to >= earliest);
+        let is_point = |time| kept.points.iter().any(|kept| kept.point.at == time);
+        own.rollback = own.rollback.filter(|rollback| rollback.to >= earliest || is_point(rollback.to));
+        own.restore_points.kept = kept;
     });
 }
 

@@ -15,7 +15,10 @@ use crate::{
     time::Timestamp,
 };
 
-use super::{BackupPolicy, Event, Repository, correction, emit, find, has_lost_changes, refresh_terms, terms};
+use super::{
+    BackupPolicy, Event, Repository, correction, emit, find, has_lost_changes, refresh_terms, reissue_terms, restore_points,
+    terms,
+};
 
 /// The repositories that [`archive::Command::Review`] would change at `now`.
 pub fn due_for_review(state: &State, now: Timestamp) -> impl Iterator<Item = ArchiveId> {
@@ -26,6 +29,7 @@ pub fn due_for_review(state: &State, now: Timestamp) -> impl Iterator<Item = Arc
             || repository.awaits_receipt || *has_room.entry(server).or_insert_with(|| terms::has_room(state, server));
         overdue(state, archive, repository, now) != repository.overdue
             || due_horizon(state, archive, repository, now).is_some()
+            || are_points_due(state, archive, repository, now)
             || correction::is_due(state, archive, repository, now)
             || (terms::are_outdated(state, archive, repository) && can_issue())
     };
@@ -43,6 +47,11 @@ pub(crate) fn review(draft: &mut Draft<'_>, archives: &[ArchiveId], at: Timestam
             emit(draft, id, Event::TrashExpired { horizon });
         }
         update_overdue(draft, id, now, Some(Severity::Critical));
+        let state = draft.state();
+        if find(state, id).is_some_and(|(archive, repository)| are_points_due(state, archive, repository, now)) {
+            emit(draft, id, Event::RestorePointsDue { at: now });
+            reissue_terms(draft, id);
+        }
         refresh_terms(draft, id);
     }
     alert::archives_changed(draft, archives.iter().copied());
@@ -50,15 +59,25 @@ pub(crate) fn review(draft: &mut Draft<'_>, archives: &[ArchiveId], at: Timestam
 }
 
 fn due_horizon(state: &State, archive: &Archive, repository: &Repository, now: Timestamp) -> Option<Timestamp> {
+    repository.trash.due_horizon(now).filter(|_| may_expire(state, archive, repository))
+}
+
+fn are_points_due(state: &State, archive: &Archive, repository: &Repository, now: Timestamp) -> bool {
+    restore_points::are_due(state, archive, repository, now) && may_expire(state, archive, repository)
+}
+
+/// Neither the trash nor a restore point expires while it may be needed.
+fn may_expire(state: &State, archive: &Archive, repository: &Repository) -> bool {
     let is_needed_by_source = || {
-        let source = mirror::source_of(state, archive).and_then(|source| source.repository.as_deref());
+        let source = mirror::source_of(state, archive)
+            .filter(|_| !mirror::outlives_source(state, archive))
+            .and_then(|source| source.repository.as_deref());
         mirror::may_be_last_copy(state, archive) || source.is_some_and(|source| source.trash.is_held || source.rollback.is_some())
     };
-    let horizon = repository.trash.due_horizon(now)?;
     // The snapshots that it lacks can need packs in its trash.
     let lacks_snapshots = mirror::failback::running_from(state, archive).is_some() || has_lost_changes(state, archive);
-    let is_needed = repository.rollback.is_some() || is_needed_by_source() || lacks_snapshots;
-    (archive.status.is_stored() && !is_needed).then_some(horizon)
+    let is_needed = repository.trash.is_held || repository.rollback.is_some() || is_needed_by_source() || lacks_snapshots;
+    archive.status.is_stored() && !is_needed
 }
 
 pub(super) fn update_overdue(draft: &mut Draft<'_>, id: ArchiveId, now: Timestamp, severity_max: Option<Severity>) {

@@ -13,6 +13,8 @@ use crate::{
     time::Timestamp,
 };
 
+use super::{RestorePolicy, TrashLock};
+
 const DAY_SECONDS: u32 = (DAY_MS / 1_000) as u32;
 /// Ten years.
 const SECONDS_MAX: u64 = 3_650 * DAY_SECONDS as u64;
@@ -27,7 +29,7 @@ pub struct DestinationSettings {
     pub address: Option<Address>,
     /// What devices must trust if the servers present the operator's own certificate, PEM.
     pub ca_certificate: Option<String>,
-    /// How long deleted objects stay in the trash. A change applies to later deletions.
+    /// How long deleted objects stay in the trash. A shorter delay applies only to later deletions.
     pub trash_seconds: u32,
 }
 
@@ -37,6 +39,15 @@ pub struct DestinationSettings {
 pub struct SettingsChanges {
     pub address: Option<Timestamp>,
     pub ca_certificate: Option<Timestamp>,
+}
+
+/// What protects the repositories of a destination besides the delay of the trash. It has its own commands, so that an older
+/// client cannot reset it with the other settings.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Safeguards {
+    pub restore_policy: RestorePolicy,
+    pub lock: TrashLock,
 }
 
 /// The settings of a device group.
@@ -90,6 +101,17 @@ impl SettingsChanges {
         if before.ca_certificate != after.ca_certificate {
             self.ca_certificate = Some(now);
         }
+    }
+
+    pub(crate) fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+impl Safeguards {
+    /// The default if the destination does not exist.
+    pub fn of(state: &State, destination: DestinationId) -> Self {
+        state.destinations().get(destination).map(|row| row.safeguards).unwrap_or_default()
     }
 
     pub(crate) fn is_default(&self) -> bool {

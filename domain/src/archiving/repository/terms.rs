@@ -21,8 +21,9 @@ use crate::{
 };
 
 use super::{
-    Acceptance, Batch, Correction, Credential, Event, Loss, Repository, Restriction, Rollback, correction, credentials, emit,
-    find, loss, next_cursor, restriction,
+    Acceptance, Batch, Correction, Credential, DestinationSettings, Event, KeptPoints, Loss, Repository, RestorePoint,
+    RestorePolicy, Restriction, Rollback, correction, credentials, emit, find, loss, next_cursor, record_restore_points,
+    restriction,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,6 +64,39 @@ pub struct Terms {
     pub loss: Option<Loss>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub correction: Option<Correction>,
+    #[serde(default, skip_serializing_if = "ExpiryRules::is_default")]
+    pub expiry: ExpiryRules,
+}
+
+/// What a home keeps although it lies before the horizon of the trash.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ExpiryRules {
+    pub restore_policy: RestorePolicy,
+    /// The restore points whose period was over at this time have ended. The ledger sends it once, and the home remembers it.
+    pub points_due_at: Timestamp,
+    /// Set if time alone has moved the horizon, and the home has not confirmed that.
+    pub new_expiry: Option<NewExpiry>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct NewExpiry {
+    /// See [`Trash::confirmed_horizon`](super::Trash::confirmed_horizon).
+    pub former_horizon: Timestamp,
+    pub delay_ms: u64,
+}
+
+impl ExpiryRules {
+    pub const NONE: Self = Self { restore_policy: RestorePolicy::NONE, points_due_at: Timestamp(0), new_expiry: None };
+
+    pub fn keeps(self, point: RestorePoint) -> bool {
+        self.restore_policy.keeps(point, self.points_due_at)
+    }
+
+    fn is_default(&self) -> bool {
+        *self == Self::NONE
+    }
 }
 
 /// A home has stored terms, and has carried them out.
@@ -85,9 +119,25 @@ pub struct Receipt {
     pub lost: Vec<Credential>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub loss: Option<Loss>,
+    #[serde(default, skip_serializing_if = "KeptPoints::is_default")]
+    pub restore_points: KeptPoints,
 }
 
 impl Terms {
+    /// The terms that a home accepts `now` by its own clock. The clocks of the authority can be ahead, so it lets nothing expire
+    /// whose time has not passed by both. Its receipt tells the ledger.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn by_own_clock(mut self, now: Timestamp) -> Self {
+        let latest = now.plus_ms(correction::TOLERANCE_MS);
+        if let Some(NewExpiry { former_horizon, delay_ms }) = self.expiry.new_expiry {
+            let own_horizon = Timestamp(latest.0.saturating_sub(delay_ms));
+            self.trash_horizon = self.trash_horizon.min(own_horizon.max(former_horizon));
+        }
+        self.expiry.points_due_at = self.expiry.points_due_at.min(latest);
+        self
+    }
+
     /// The terms that a home stores if it had `former` until now.
     ///
     /// A restored ledger can lack what `former` already reflects: a revocation, a restriction, a finished rollback, a
@@ -121,6 +171,12 @@ impl Terms {
     }
 
     fn of(state: &State, archive: &Archive, repository: &Repository) -> Self {
+        let delay_ms = DestinationSettings::of(state, archive.destination).trash_ms();
+        let expiry = ExpiryRules {
+            restore_policy: RestorePolicy::of(state, archive.destination),
+            points_due_at: repository.restore_points.ordered_end(),
+            new_expiry: repository.trash.confirmed_horizon.map(|former_horizon| NewExpiry { former_horizon, delay_ms }),
+        };
         Self {
             repository: repository.name,
             home: archive.home,
@@ -141,6 +197,7 @@ impl Terms {
             acceptance: repository.acceptance,
             loss: repository.loss,
             correction: None,
+            expiry,
         }
     }
 }
@@ -154,7 +211,8 @@ pub(super) fn can_have_terms(archive: &Archive) -> bool {
 pub(super) fn are_outdated(state: &State, archive: &Archive, repository: &Repository) -> bool {
     let is_current = |terms: &Terms| {
         let Terms { issued, fence, last_deletion, correction, .. } = *terms;
-        let required = Terms { issued, fence, last_deletion, correction, ..Terms::of(state, archive, repository) };
+        let mut required = Terms { issued, fence, last_deletion, correction, ..Terms::of(state, archive, repository) };
+        required.expiry = ExpiryRules { restore_policy: required.expiry.restore_policy, ..terms.expiry };
         issued.epoch == state.epoch() && *terms == required
     };
     can_have_terms(archive) && !repository.terms.as_ref().is_some_and(is_current)
@@ -171,6 +229,11 @@ pub fn is_pending(state: &State, archive: &Archive, repository: &Repository) -> 
 /// Terms are part of the home's projection, whose size is bounded. The leader's review issues those that had to wait.
 pub(super) fn has_room(state: &State, server: ServerId) -> bool {
     archive::awaiting_receipt(state, server).nth(TASKS_MAX - 1).is_none()
+}
+
+/// Whether new terms with an order can be issued now.
+pub(super) fn can_order(state: &State, archive: &Archive, repository: &Repository) -> bool {
+    can_have_terms(archive) && !repository.awaits_receipt && has_room(state, archive.home.server)
 }
 
 /// Issues new terms if the archive is a repository, and needs them.
@@ -226,11 +289,19 @@ pub(crate) fn record_receipt(draft: &mut Draft<'_>, id: ArchiveId, receipt: &Rec
     let Some(terms) = repository.terms.as_ref().filter(|terms| terms.issued == receipt.issued) else { return };
     let (server, rollback) = (archive.home.server, terms.rollback.filter(|done| repository.rollback == Some(*done)));
     let batch = Batch::new(state, archive, correction::checked_deletion(state, repository, receipt.last_deletion, now), now);
+    let is_deferred = terms.expiry.new_expiry.is_some() && receipt.trash_horizon < terms.trash_horizon;
+    let deferred = is_deferred.then(|| Batch::retried(state, archive, terms.trash_horizon, now));
+    if state.level() >= Level::SEVENTH {
+        record_restore_points(draft, id, receipt.issued, &receipt.restore_points);
+    }
     // Before the acceptance ends, so that the alert does not end in between.
     if let Some(loss) = receipt.loss {
         loss::record(draft, id, loss);
     }
     emit(draft, id, Event::TermsStored { server, trash_horizon: receipt.trash_horizon });
+    if let Some(batch) = deferred {
+        emit(draft, id, Event::ExpiryDeferred { horizon: receipt.trash_horizon, batch });
+    }
     if let Some(Rollback { to, .. }) = rollback {
         emit(draft, id, Event::RolledBack { to, batch });
     }

@@ -1,29 +1,37 @@
 //! The delay between the deletion of an object and its removal from the disk, and rollbacks within it.
 //!
 //! The home gives each deletion a time, and these times rise. The delay starts when the ledger learns of a deletion, and the ledger
-//! later returns that time as the horizon. So no clock of a server decides when data is removed.
+//! later returns that time as the horizon. From feature level 7 on, the home also requires the delay by its own clock. So a wrong
+//! clock on one side removes no data.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    archive::{self, Archive, Damage, Status},
+    archive::{self, Archive},
     archive_move::{self, End},
     cursor::Cursor,
-    decision::Outcome,
+    decision::{Outcome, Reply},
+    destination,
     draft::Draft,
     mirror,
-    nouns::ArchiveId,
+    nouns::{ArchiveId, DestinationId},
     rejection::Rejection,
     state::State,
     time::Timestamp,
+    wording,
 };
 
-use super::{DestinationSettings, Event, Repository, credentials, emit, existing, next_cursor, set_aside};
+use super::{
+    DestinationSettings, Event, credentials, deletion, emit, existing, is_pending, lock, next_cursor, restorable_points,
+    set_aside,
+};
 
 /// Deletions within this fraction of the delay expire together.
 const BATCHES_PER_DELAY: u64 = 30;
 /// Only a delay that keeps changing reaches it.
 const BATCHES_MAX: usize = 64;
+/// A deferred expiry is tried again after the length of one batch, but not before this time.
+const RETRY_MS_MIN: u64 = 10_000;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -42,6 +50,9 @@ pub struct Trash {
     /// Earlier states can therefore be incomplete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub complete_from: Option<Timestamp>,
+    /// The horizon before the last expiry, until the home has checked that by its own clock. From feature level 7 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub confirmed_horizon: Option<Timestamp>,
 }
 
 /// Deletions that expire together.
@@ -70,6 +81,12 @@ impl Batch {
         Self { last_deletion, expires_at: Timestamp(rounded) }
     }
 
+    /// For deletions whose expiry the home has deferred.
+    pub(super) fn retried(state: &State, archive: &Archive, last_deletion: Timestamp, now: Timestamp) -> Self {
+        let delay_ms = DestinationSettings::of(state, archive.destination).trash_ms();
+        Self { last_deletion, expires_at: now.plus_ms((delay_ms / BATCHES_PER_DELAY).max(RETRY_MS_MIN)) }
+    }
+
     fn and(self, other: Self) -> Self {
         Self { last_deletion: self.last_deletion.max(other.last_deletion), expires_at: self.expires_at.max(other.expires_at) }
     }
@@ -83,6 +100,7 @@ impl Trash {
         accepted_until: Timestamp(0),
         protected_until: None,
         complete_from: None,
+        confirmed_horizon: None,
     };
 
     /// The time of the latest deletion that the home has reported.
@@ -97,8 +115,7 @@ impl Trash {
 
     /// The horizon that is due, if it is a new one.
     pub(super) fn due_horizon(&self, now: Timestamp) -> Option<Timestamp> {
-        let due = self.batches.iter().take_while(|batch| batch.expires_at <= now).last();
-        due.filter(|_| !self.is_held).map(|batch| batch.last_deletion)
+        self.batches.iter().take_while(|batch| batch.expires_at <= now).last().map(|batch| batch.last_deletion)
     }
 
     pub(super) fn add(&mut self, batch: Batch) {
@@ -112,6 +129,14 @@ impl Trash {
     pub(super) fn expire(&mut self, horizon: Timestamp) {
         self.horizon = self.horizon.max(horizon);
         self.batches.retain(|batch| batch.last_deletion > self.horizon);
+    }
+
+    /// Takes an expiry back. `batch` has the deletions between the two horizons.
+    pub(super) fn defer(&mut self, horizon: Timestamp, batch: Batch) {
+        self.horizon = horizon;
+        for later in std::mem::replace(&mut self.batches, vec![batch]) {
+            self.add(later);
+        }
     }
 
     pub(super) fn accept(&mut self) {
@@ -130,8 +155,12 @@ impl Trash {
     }
 }
 
-/// Checks that the trash still has all that the repository held at `time`.
-pub(super) fn check_time(id: ArchiveId, repository: &Repository, time: Timestamp, now: Timestamp) -> Result<(), Rejection> {
+/// Checks that the trash or a restore point still has all that the repository held at `time`.
+pub(super) fn check_time(state: &State, id: ArchiveId, time: Timestamp, now: Timestamp) -> Result<(), Rejection> {
+    let (archive, repository) = existing(state, id)?;
+    if restorable_points(state, archive).iter().any(|kept| kept.point.at == time) {
+        return Ok(());
+    }
     // The clock of the home can be ahead.
     let reported = repository.usage.last_snapshot.max(repository.usage.last_deletion);
     let (earliest, latest) = (repository.earliest_time(), reported.map_or(now, |reported| reported.max(now)));
@@ -156,7 +185,11 @@ pub(super) fn roll_back(draft: &mut Draft<'_>, id: ArchiveId, to: Timestamp) -> 
     match repository.rollback {
         Some(running) if running.to == to => return Ok(()),
         Some(_) => return Err(Rejection::RollbackRunning { archive: id }),
-        None => check_time(id, repository, to, now)?,
+        None => check_time(state, id, to, now)?,
+    }
+    // The home can be ending the restore point, and reports that with its receipt.
+    if to < repository.earliest_time() && is_pending(state, archive, repository) {
+        return Err(Rejection::ChangePending { archive: id });
     }
     let moving = archive.moving;
     credentials::end_backups(draft, id);
@@ -169,42 +202,42 @@ pub(super) fn roll_back(draft: &mut Draft<'_>, id: ArchiveId, to: Timestamp) -> 
     Ok(())
 }
 
+/// It leaves the restore points.
 pub(super) fn empty(draft: &mut Draft<'_>, id: ArchiveId) -> Result<(), Rejection> {
-    let (_, repository) = existing(draft.state(), id)?;
+    let now = draft.now();
+    let state = draft.state();
+    let (archive, repository) = existing(state, id)?;
+    let destination = archive.destination;
+    lock::check_unlocked(state, destination, now)?;
     if repository.rollback.is_some() {
         return Err(Rejection::RollbackRunning { archive: id });
     }
     if !repository.trash.batches.is_empty() {
+        let detail = format!("the trash of {} was emptied", deletion::device_name(state, archive));
         emit(draft, id, Event::TrashEmptied);
+        deletion::raise_alert(draft, destination, &detail);
     }
     Ok(())
 }
 
-/// Until when the delay protects a whole archive from a purge. `None` for other formats.
-pub(crate) fn protected_until(state: &State, archive: &Archive, now: Timestamp) -> Option<Timestamp> {
-    let trash = &archive.repository.as_ref()?.trash;
-    // A purge also deletes the leftover of a move, which is then the only copy.
-    let has_leftover = archive_move::with_leftover(state, archive.id).next().is_some();
-    match archive.status {
-        status if status.is_stored() && archive.damage != Some(Damage::Missing) && mirror::may_be_last_copy(state, archive) => {
-            Some(trash.protection_end(state, archive, now))
-        }
-        Status::Cold { .. } | Status::Expired { .. } => trash.protected_until.filter(|until| *until > now),
-        Status::Lost { until } if has_leftover => Some(until),
-        Status::Active if mirror::failback::is_replaced(state, archive) => Some(trash.protection_end(state, archive, now)),
-        Status::Active if has_leftover && archive.damage == Some(Damage::Missing) => {
-            Some(trash.protection_end(state, archive, now))
-        }
-        _ => None,
-    }
-}
-
-pub(super) fn purge_without_delay(draft: &mut Draft<'_>, id: ArchiveId) -> Outcome {
+/// A shorter delay lets the next deletions go early, so it counts as an early deletion.
+pub(crate) fn set_restic_settings(draft: &mut Draft<'_>, id: DestinationId, settings: &DestinationSettings) -> Outcome {
     let now = draft.now();
     let state = draft.state();
-    let (archive, _) = existing(state, id)?;
-    if protected_until(state, archive, now).is_some() {
-        emit(draft, id, Event::DelayOverridden);
+    settings.check()?;
+    let former = &destination::existing(state, id)?.restic;
+    if former == settings {
+        return Ok(Reply::unchanged(id));
     }
-    archive::purge_now(draft, id)
+    let is_shorter = settings.trash_seconds < former.trash_seconds;
+    if is_shorter {
+        lock::check_unlocked(state, id, now)?;
+    }
+    let is_early = is_shorter && archive::repositories(state).any(|archive| archive.destination == id);
+    let [before, after] = [former, settings].map(|settings| wording::duration(settings.trash_seconds.into()).to_string());
+    draft.emit(destination::Event::ResticSettingsSet { destination: id, settings: settings.clone() }.into());
+    if is_early {
+        deletion::raise_alert(draft, id, &format!("the delay of its trash was shortened from {before} to {after}"));
+    }
+    Ok(Reply::changed(id))
 }

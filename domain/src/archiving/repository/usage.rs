@@ -21,6 +21,7 @@ use super::{Batch, Event, Repository, correction, emit, find, review::update_ove
 pub struct Usage {
     /// Without the trash and the locks. They count for the quota.
     pub bytes: u64,
+    /// Without what only restore points keep.
     pub trash_bytes: u64,
     pub snapshots: u64,
     /// When the newest snapshot arrived that is not in the trash.
@@ -29,15 +30,21 @@ pub struct Usage {
     pub received_bytes: u64,
     /// The latest deletion in the trash.
     pub last_deletion: Option<Timestamp>,
-    /// When a key, or most of the data or of the history, was last deleted within one day.
+    /// When most of the data or of the history, or the last key, was last deleted within one day.
     pub mass_deletion: Option<Timestamp>,
     /// The quota that would have had room for the last refused upload. `None` after the next backup or deletion.
     pub needed_quota: Option<u64>,
     /// When the first configuration arrived, also if it is in the trash. restic finds no repository before that time.
     pub initialized: Option<Timestamp>,
-    /// `None` unless the copy has an intact journal. From feature level 7 on.
+    /// `None` unless the copy has an intact journal. From feature level 7 on, like the fields below.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub head: Option<JournalHead>,
+    /// The first deletion of the earliest [mass deletion](Self::mass_deletion).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deletions_began: Option<Timestamp>,
+    /// The snapshots that only the trash has. `None` if there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trash_snapshots: Option<u64>,
 }
 
 /// How far the journal of a copy has come. A *run* is a series of changes by one process, and its numbers continue those of the
@@ -80,7 +87,20 @@ impl Usage {
         needed_quota: None,
         initialized: None,
         head: None,
+        deletions_began: None,
+        trash_snapshots: None,
     };
+
+    /// What a ledger below feature level 7 can take.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn at_sixth_level(self) -> Self {
+        Self { head: None, deletions_began: None, trash_snapshots: None, ..self }
+    }
+
+    pub(crate) const fn needs_seventh_level(&self) -> bool {
+        self.head.is_some() || self.deletions_began.is_some() || self.trash_snapshots.is_some()
+    }
 }
 
 /// The caller updates the alerts.
@@ -119,7 +139,7 @@ pub(crate) fn record_usage(draft: &mut Draft<'_>, id: ArchiveId, mut usage: Usag
 
 /// Whether the home has lost changes that it had reported, and no operator has acknowledged that yet.
 pub(crate) fn has_lost_changes(state: &State, archive: &Archive) -> bool {
-    state.alerts().find(&(Kind::SnapshotsVanished, archive.id.into())).is_some_and(|alert| alert.is_firing())
+    alert::is_firing(state, Kind::SnapshotsVanished, archive.id.into())
 }
 
 /// Describes what the home lacks since its last report. A machine that returns to an older state as a whole has no record of its

@@ -6,13 +6,12 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    alert::{self, Kind, Reason},
+    alert::{self, Kind, Reason, is_firing},
     cursor::Cursor,
     decision::{Outcome, Reply},
     draft::Draft,
     nouns::{AuthorityNodeId, ObjectRef},
     rejection::Rejection,
-    state::State,
     store_point::Shortage,
     text::Text,
 };
@@ -138,8 +137,4 @@ pub(super) fn report_corruption(draft: &mut Draft<'_>, node: AuthorityNodeId, de
     let detail = Text::of_output(detail, DETAIL_CHARACTERS_MAX);
     alert::raise_incident(draft, Kind::CorruptionFound, node.into(), Reason::DamagedData, detail.as_str());
     Ok(Reply::changed(node))
-}
-
-fn is_firing(state: &State, kind: Kind, subject: ObjectRef) -> bool {
-    state.alerts().find(&(kind, subject)).is_some_and(|alert| alert.is_firing())
 }

@@ -21,7 +21,7 @@ pub(super) fn report(draft: &mut Draft<'_>, machine: Machine, address: &str, ref
     if state.changed_at(subject).is_none() {
         return Err(Rejection::NotFound { object: subject });
     }
-    if state.alerts().find(&(Kind::ClonedDirectory, subject)).is_some_and(|alert| alert.is_firing()) {
+    if alert::is_firing(state, Kind::ClonedDirectory, subject) {
         return Ok(Reply::unchanged(ObjectRef::Cluster));
     }
     let [kept, refused] = [address, refused_address].map(|address| Text::of_output(address, ADDRESS_CHARACTERS_MAX));

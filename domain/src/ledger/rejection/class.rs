@@ -105,6 +105,8 @@ impl Rejection {
         "repair_possible",
         "cannot_fail_back",
         "failback_running",
+        "trash_locked",
+        "change_pending",
     ];
 
     pub const fn code(&self) -> &'static str {
@@ -193,6 +195,8 @@ impl Rejection {
             Self::RepairPossible { .. } => "repair_possible",
             Self::CannotFailBack { .. } => "cannot_fail_back",
             Self::FailbackRunning { .. } => "failback_running",
+            Self::TrashLocked { .. } => "trash_locked",
+            Self::ChangePending { .. } => "change_pending",
         }
     }
 
@@ -275,6 +279,8 @@ impl Rejection {
             | Self::FailbackRunning { .. }
             | Self::OutsideTrash { .. }
             | Self::TrashDelay { .. }
+            | Self::TrashLocked { .. }
+            | Self::ChangePending { .. }
             | Self::RepairPossible { .. }
             | Self::MoveSwitched { .. }
             | Self::DrainFinished { .. }

@@ -128,6 +128,12 @@ impl fmt::Display for Rejection {
                 write!(f, "{archive} has no state at {time:#}: the earliest one is of {earliest:#}")
             }
             Self::TrashDelay { archive, until } => write!(f, "the delay of the trash protects {archive} until {until}"),
+            Self::ChangePending { archive } => {
+                write!(f, "the server of {archive} has not confirmed its last change, so its restore points are not certain")
+            }
+            Self::TrashLocked { destination, until } => {
+                write!(f, "the trash and the restore points of {destination} are locked, at least until {until}")
+            }
             Self::RepairPossible { archive } => {
                 write!(f, "the other copy of {archive} may have the damaged objects intact, and has not been read yet")
             }

@@ -152,10 +152,20 @@ impl Rejection {
             Self::RollbackRunning { .. } => {
                 "Wait until its server has finished the rollback. `bursar archive show` has the state."
             }
-            Self::OutsideTrash { .. } => "Choose a time in the past that the trash still covers, and check its time zone.",
+            Self::OutsideTrash { .. } => {
+                "Choose a time in the past that the trash still covers, and check its time zone. For an earlier one, copy an exact \
+                 time from `bursar archive restore-points`."
+            }
+            Self::ChangePending { .. } => {
+                "Try again when `bursar archive show` has nothing pending. If that stays, check the server."
+            }
+            Self::TrashLocked { .. } => {
+                "Turn the lock off with `bursar destination restic DESTINATION --trash-lock off`, which takes the delay of the trash. \
+                 Under the lock, only a cold or expired archive can be purged, after its delay and its restore points."
+            }
             Self::TrashDelay { .. } => {
-                "Wait until then, or override the delay with `bursar archive purge --without-delay`. The delay does not end for \
-                 a former home that has a successor, nor for a missing archive: adopt its leftover copy."
+                "Wait until then, or override the delay with `bursar archive purge --without-delay`. It never ends for a former \
+                 home that has a successor, nor for a missing archive with a leftover copy, which you can adopt."
             }
             Self::RepairPossible { .. } => {
                 "Bring the other copy back, and wait for the repair from it. To give the objects up now, also in a mirror, use \

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use crate::archive::Policy;
+use crate::repository::TrashLock;
 use crate::wording;
 
 use super::{Command, Event};
@@ -20,6 +21,10 @@ impl fmt::Display for Command {
                 write!(f, "mirror {destination} to {}", settings.target)
             }
             Self::SetMirroring { destination, settings: None } => write!(f, "stop mirroring {destination}"),
+            Self::SetRestorePolicy { destination, policy } => write!(f, "set the restore points of {destination} to {policy}"),
+            Self::SetTrashLock { destination, is_on: true } => write!(f, "lock the trash of {destination}"),
+            Self::SetTrashLock { destination, is_on: false } => write!(f, "unlock the trash of {destination}"),
+            Self::EndTrashLock { destination, .. } => write!(f, "end the trash lock of {destination}"),
         }
     }
 }
@@ -58,6 +63,12 @@ impl fmt::Display for Event {
                 write!(f, "{destination} is mirrored to {}", settings.target)
             }
             Self::MirroringSet { destination, settings: None } => write!(f, "{destination} is no longer mirrored"),
+            Self::RestorePolicySet { destination, policy } => write!(f, "restore points of {destination} set to {policy}"),
+            Self::TrashLockSet { destination, lock } => match lock {
+                TrashLock::On => write!(f, "trash of {destination} locked"),
+                TrashLock::Ending { at } => write!(f, "trash lock of {destination} turned off; it holds until {at}"),
+                TrashLock::Off => write!(f, "trash lock of {destination} ended"),
+            },
             Self::MirrorsChecked { destination, findings } => write!(f, "{destination}: {findings}"),
             Self::FormerAddressesSet { destination, addresses } if addresses.is_empty() => {
                 write!(f, "{destination} keeps no former address")

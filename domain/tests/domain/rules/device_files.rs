@@ -439,6 +439,7 @@ fn report_lost_credential(fleet: &mut Fleet, issued: Cursor) {
         issued: terms.issued,
         credentials: terms.credentials.iter().map(|credential| credential.id).collect(),
         trash_horizon: terms.trash_horizon,
+        restore_points: Default::default(),
         last_deletion: terms.last_deletion,
         restrictions: Vec::new(),
         loss: None,

@@ -31,6 +31,7 @@ mod preconditions;
 mod releases;
 mod repositories;
 mod retention;
+mod safeguards;
 mod servers;
 mod sign_in;
 mod sites;
@@ -79,6 +80,7 @@ fn every_event_and_rejection_has_a_case() {
         releases::CASES,
         repositories::CASES,
         retention::CASES,
+        safeguards::CASES,
         servers::CASES,
         sign_in::CASES,
         sites::CASES,

@@ -233,7 +233,7 @@ fn permissions_are_enforced_for_every_command() {
         "authority_node.report_stall" => vec!["detection duty"],
         "archive.report" => vec!["server"],
         "archive.advance" | "archive.review" | "archive.mirror" | "drain.finish" | "store_point.sample" => vec!["archives duty"],
-        "move.plan" | "move.end" | "move.clean" | "move.forget" => vec!["archives duty"],
+        "move.plan" | "move.end" | "move.clean" | "move.forget" | "destination.end_trash_lock" => vec!["archives duty"],
         "server.announce" | "server.report_projection" => vec!["server"],
         // The rules of store points check that the store point belongs to the server.
         "store_point.report" | "unknown_copy.report" => vec!["server", "another server"],

@@ -148,6 +148,7 @@ fn receipt_brings_no_deletion_in_the_future() {
         restrictions: Vec::new(),
         lost: Vec::new(),
         loss: None,
+        restore_points: Default::default(),
     };
     fleet.report(terms.home.server, Report::TermsStored(receipt));
     assert_eq!(fleet.repository(ARCHIVE).rollback, None);
@@ -411,8 +412,9 @@ rules! {
             trash_horizon,
             last_deletion: fleet.now,
             restrictions: Vec::new(),
-loss: None,
+            loss: None,
             lost: Vec::new(),
+            restore_points: Default::default(),
         };
         when_reported(&fleet, ServerId(1), [Report::TermsStored(receipt)])
             .then_kinds(&["archive.terms_stored", "archive.rolled_back", "archive.terms_issued"]);

@@ -2,15 +2,20 @@
 //!
 //! A method that takes `&mut self` decides something. One that takes `&self` works on the machines, and can be repeated after a fault.
 
-use std::{collections::BTreeSet, error::Error, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    error::Error,
+    sync::Arc,
+    time::Duration,
+};
 
 use bursar_archives::{OnDamage, Pair, copy_with, merge, read_back, repair};
 use bursar_domain::{
     ArchiveGuid, Cursor, Epoch, MoveId, Revision, ServerId, StorePointId, Timestamp,
-    archive::{CopyId, Damage, Location},
+    archive::{CopyId, DAY_MS, Damage, Location},
     archive_move::{Progress, Route, digest_with_damage},
     mirror::{Link, Pairing, Role},
-    repository::{Acceptance, Access, Correction, Credential, Rollback, Terms},
+    repository::{Acceptance, Access, Correction, Credential, ExpiryRules, RestorePolicy, Rollback, Terms},
     server::{Addresses, Ports},
     store_point::Quota,
     text::Address,
@@ -33,6 +38,10 @@ const MOVE: MoveId = MoveId(1);
 const APPEND: u32 = LAST_MOMENT + 1;
 const RESTORE: u32 = LAST_MOMENT + 2;
 const FIRST_BACKUP: u32 = LAST_MOMENT + 4;
+/// Followed by one for each moment.
+const FIRST_POINT: u32 = FIRST_BACKUP + LAST_MOMENT + 1;
+
+pub const RESTORE_POLICY: RestorePolicy = RestorePolicy { weeks: 2, months: 0 };
 
 pub type Attempt<T = ()> = Result<T, Box<dyn Error>>;
 
@@ -52,6 +61,12 @@ pub struct Fleet {
     pub mirror: Archive,
     pub refuses_deletions: bool,
     pub keeps_journals: bool,
+    pub keeps_restore_points: bool,
+    pub points_due_at: Timestamp,
+    /// See [`History::weeks`](super::history::History::weeks).
+    weeks: Vec<Moment>,
+    /// The times of the restore points that the home has last reported.
+    points: BTreeMap<Moment, Timestamp>,
     correction: Option<Correction>,
     backup_credential: u32,
     backup_credential_issued: Cursor,
@@ -76,7 +91,7 @@ impl Archive {
 }
 
 impl Fleet {
-    pub async fn start() -> Self {
+    pub async fn start(weeks: Vec<Moment>) -> Self {
         let world = Arc::default();
         let mut machines = Vec::new();
         for server in SERVERS {
@@ -87,6 +102,10 @@ impl Fleet {
             mirror: Archive::new(SERVERS[1], cursor(3), 0),
             refuses_deletions: false,
             keeps_journals: false,
+            keeps_restore_points: !weeks.is_empty(),
+            points_due_at: Timestamp(0),
+            weeks,
+            points: BTreeMap::new(),
             correction: None,
             backup_credential: FIRST_BACKUP,
             backup_credential_issued: cursor(1),
@@ -103,11 +122,32 @@ impl Fleet {
 
     /// Advances the paused clock.
     pub async fn begin_step(&self, moment: Moment) {
-        sleep_until(self.started + Duration::from_millis(u64::from(moment) * STEP_MS)).await;
+        sleep_until(self.started + Duration::from_millis(self.start_of(moment).since_ms(self.started_at))).await;
+    }
+
+    pub fn start_of(&self, moment: Moment) -> Timestamp {
+        let weeks = self.weeks.iter().filter(|week| **week <= moment).count() as u64;
+        self.started_at.plus_ms(u64::from(moment) * STEP_MS + weeks * 7 * DAY_MS)
     }
 
     fn time_of(&self, moment: Moment) -> Timestamp {
-        self.started_at.plus_ms(u64::from(moment + 1) * STEP_MS - 1)
+        self.start_of(moment).plus_ms(STEP_MS - 1)
+    }
+
+    /// Returns the steps in which the restore points of the home lie.
+    pub async fn issue_credentials_for_points(&mut self) -> Attempt<Vec<Moment>> {
+        let reported = self.machine(Side::Home).process.store.restore_points(&self.terms(Side::Home)).await?;
+        let mut points = BTreeMap::new();
+        for at in reported.points.iter().map(|kept| kept.point.at) {
+            let moment =
+                (0..=LAST_MOMENT).find(|moment| at <= self.time_of(*moment)).ok_or("a restore point lies in the future")?;
+            points.insert(moment, at);
+        }
+        if points != self.points {
+            self.points = points;
+            self.machine(Side::Home).process.terms.store(self.terms(Side::Home)).await?;
+        }
+        Ok(self.points.keys().copied().collect())
     }
 
     const fn archive(&self, side: Side) -> &Archive {
@@ -144,6 +184,7 @@ impl Fleet {
             Client::Append => APPEND,
             Client::Restore => RESTORE,
             Client::RestoreAt(moment) => moment,
+            Client::RestorePoint(moment) => FIRST_POINT + moment,
         };
         Device { server: &self.machine(side).process.repositories, credential }
     }
@@ -225,6 +266,12 @@ impl Fleet {
         ];
         credentials
             .extend((0..=LAST_MOMENT).map(|moment| credential(moment, Access::RestoreAt(self.time_of(moment)), cursor(1))));
+        // Each moment has its credential from the start, so that none counts as one that a restored ledger has brought back.
+        for moment in (0..=LAST_MOMENT).filter(|_| self.keeps_restore_points) {
+            let at = self.points.get(&moment).copied().unwrap_or_default();
+            credentials.push(credential(FIRST_POINT + moment, Access::RestoreAt(at), cursor(1)));
+        }
+        let restore_policy = if self.keeps_restore_points { RESTORE_POLICY } else { RestorePolicy::NONE };
         Terms {
             repository: REPOSITORY,
             home: archive.location,
@@ -244,6 +291,7 @@ impl Fleet {
             acceptance: archive.acceptance,
             loss: None,
             correction: self.correction.filter(|_| side == Side::Home),
+            expiry: ExpiryRules { restore_policy, points_due_at: self.points_due_at, new_expiry: None },
         }
     }
 

@@ -52,6 +52,8 @@ pub enum Step {
     ExpireTrash {
         until: Moment,
     },
+    /// In a history with this step, both copies keep weekly restore points.
+    WeekPasses,
     ReplaceCredential,
     RefuseDeletions(bool),
     /// The mirror is offline, except in the steps that need it.
@@ -129,6 +131,28 @@ impl History {
             steps.push(step);
         }
         Self::of(steps)
+    }
+
+    /// Replaces some steps, so that restore points are made, outlast the trash, and end.
+    pub fn over_weeks(mut self, seed: u64) -> Self {
+        let dice = &mut Dice::new(seed.rotate_left(32));
+        let length = self.0.len() - ENDING.len();
+        for Entry { moment, step, .. } in &mut self.0[..length] {
+            if matches!(step, Step::BeforeUpgrade) || dice.chance(45) {
+                *step = dice.pick(&[
+                    Step::WeekPasses,
+                    Step::Put(Object::Snapshot, Client::Backup),
+                    Step::Delete(Object::Snapshot, Client::Backup),
+                    Step::ExpireTrash { until: *moment - 1 },
+                ]);
+            }
+        }
+        self
+    }
+
+    /// The steps at whose beginning a week passes.
+    pub fn weeks(&self) -> Vec<Moment> {
+        self.0.iter().filter(|entry| matches!(entry.step, Step::WeekPasses)).map(|entry| entry.moment).collect()
     }
 
     pub fn with_random_faults(mut self, seed: u64) -> Self {

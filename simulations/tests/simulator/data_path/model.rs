@@ -35,6 +35,8 @@ pub enum Client {
     Restore,
     Revoked,
     RestoreAt(Moment),
+    /// Reads the restore point that this step has made.
+    RestorePoint(Moment),
 }
 
 #[derive(Clone)]
@@ -45,6 +47,8 @@ pub struct Model {
     pub horizon: Moment,
     /// Earlier ones had left the trash of a former home, so the ledger allows no rollback to them.
     pub complete_from: Moment,
+    /// The restore points that have not ended.
+    pub points: BTreeMap<Moment, Objects>,
     pub rollbacks: BTreeSet<Rollback>,
     pub given_up: Objects,
     pub refuses_deletions: bool,
@@ -63,6 +67,7 @@ impl Model {
             past: BTreeMap::from([(horizon, Objects::NONE)]),
             horizon,
             complete_from: horizon,
+            points: BTreeMap::new(),
             rollbacks: BTreeSet::new(),
             given_up: Objects::NONE,
             refuses_deletions: false,
@@ -72,7 +77,7 @@ impl Model {
     pub fn put(&mut self, object: Object, client: Client) -> Result<(), Code> {
         match client {
             Client::Backup | Client::Append => self.visible |= object.into(),
-            Client::Restore | Client::RestoreAt(_) => return Err(Code::AccessDenied),
+            Client::Restore | Client::RestoreAt(_) | Client::RestorePoint(_) => return Err(Code::AccessDenied),
             Client::Revoked => return Err(Code::TicketInvalid),
         }
         Ok(())
@@ -107,14 +112,14 @@ impl Model {
         self.past.range(moment..).fold(self.visible, |objects, (_, visible)| objects | *visible)
     }
 
-    /// The visible objects and the trash.
+    /// The visible objects, the trash and the restore points.
     pub fn needed(&self) -> Objects {
-        self.ever_visible(self.horizon)
+        self.points.values().fold(self.ever_visible(self.horizon), |objects, of_point| objects | *of_point)
     }
 
     pub fn lose(&mut self, lost: Objects) {
         self.given_up |= lost;
-        for objects in self.past.values_mut().chain([&mut self.visible]) {
+        for objects in self.past.values_mut().chain(self.points.values_mut()).chain([&mut self.visible]) {
             *objects = *objects - lost;
         }
     }
@@ -158,6 +163,9 @@ impl Model {
         let combined: Vec<_> = moments.map(|moment| (*moment, combine(self.at(*moment), other.at(*moment)))).collect();
         self.past.extend(combined);
         self.rollbacks.extend(&other.rollbacks);
+        for (moment, objects) in &other.points {
+            *self.points.entry(*moment).or_default() |= *objects;
+        }
         self.given_up |= other.given_up;
     }
 }

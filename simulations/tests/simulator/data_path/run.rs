@@ -1,9 +1,10 @@
 //! Applies each step of a history to the fleet and to the model, and compares the two.
 
 mod judge;
+mod restore_points;
 mod risks;
 
-use bursar_domain::archive::{Damage, Location};
+use bursar_domain::archive::{DAY_MS, Damage, Location};
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code};
 use bursar_simulations::disk::Snapshot;
 
@@ -18,7 +19,7 @@ use risks::Risks;
 
 /// A procedure starts again for each damaged object that it finds.
 const ATTEMPTS_MAX: usize = 16;
-const TWENTY_DAYS_MS: u64 = 20 * 24 * 60 * 60 * 1_000;
+const TWENTY_DAYS_MS: u64 = 20 * DAY_MS;
 
 /// The error says how the fleet differs from the model.
 type Verdict<T = ()> = Result<T, String>;
@@ -27,7 +28,7 @@ type Verdict<T = ()> = Result<T, String>;
 pub fn run(history: &History) -> Verdict<Vec<u64>> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
     runtime.block_on(async {
-        let mut run = Run::start().await;
+        let mut run = Run::start(history.weeks()).await;
         let mut operations = Vec::new();
         for entry in &history.0 {
             operations.push(run.apply(entry).await.map_err(|finding| format!("step {}: {finding}", entry.moment))?);
@@ -83,10 +84,10 @@ struct SavedDisk {
 }
 
 impl Run {
-    async fn start() -> Self {
+    async fn start(weeks: Vec<Moment>) -> Self {
         let model = Model::empty(0);
         Self {
-            fleet: Fleet::start().await,
+            fleet: Fleet::start(weeks).await,
             mirror: Mirror::new(&model),
             model,
             risks: Risks::default(),
@@ -134,12 +135,15 @@ impl Run {
 
     async fn carry_out(&mut self, step: Step, moment: Moment) -> Verdict {
         match step {
-            Step::Put(object, client) => self.put(object, client).await,
-            Step::PutWithClockAhead(object) => self.put_with_clock_ahead(object).await,
+            Step::Put(object, client) => self.put(moment, object, client).await,
+            Step::PutWithClockAhead(object) => self.put_with_clock_ahead(moment, object).await,
             Step::Delete(object, client) => self.delete(object, client).await,
-            Step::Restore | Step::BeforeUpgrade | Step::Upgrade => Ok(()),
+            Step::Restore | Step::BeforeUpgrade | Step::Upgrade | Step::WeekPasses => Ok(()),
             Step::RollBack { to } => self.roll_back(moment, to).await,
-            Step::ExpireTrash { until } => self.expire_trash(until).await,
+            Step::ExpireTrash { until } => {
+                self.end_due_points(moment);
+                self.expire_trash(until).await
+            }
             Step::ReplaceCredential => {
                 self.fleet.replace_credential();
                 self.deliver_terms(Side::Home).await
@@ -253,21 +257,25 @@ impl Run {
         if answer == expected { Ok(()) } else { Err(format!("the answer is {answer:?}, not {expected:?}")) }
     }
 
-    async fn put(&mut self, object: Object, client: Client) -> Verdict {
+    async fn put(&mut self, moment: Moment, object: Object, client: Client) -> Verdict {
         let before = self.model.visible;
         let expected = self.model.put(object, client);
         if self.model.visible != before {
             self.note_change();
             self.former_home.iter_mut().for_each(|former| former.has_new_objects = true);
+            if object == Object::Snapshot {
+                let is_clock_ahead = self.fleet.machine(Side::Home).clock.now() > self.fleet.start_of(moment).plus_ms(DAY_MS);
+                self.note_snapshot(moment, is_clock_ahead);
+            }
         }
         self.request(expected, async |fleet| fleet.device(Side::Home, client).put(object).await).await
     }
 
-    async fn put_with_clock_ahead(&mut self, object: Object) -> Verdict {
+    async fn put_with_clock_ahead(&mut self, moment: Moment, object: Object) -> Verdict {
         let clock = self.fleet.machine(Side::Home).clock.clone();
         clock.set_ahead_ms(TWENTY_DAYS_MS);
         let reported = clock.now();
-        self.put(object, Client::Backup).await?;
+        self.put(moment, object, Client::Backup).await?;
         clock.set_ahead_ms(0);
         self.fleet.order_correction(reported);
         self.deliver_terms(Side::Home).await

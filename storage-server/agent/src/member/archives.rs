@@ -68,6 +68,12 @@ impl Archives {
         }
     }
 
+    /// For the work on repositories. A restored ledger can be at a lower level than before, which is known only after a heartbeat.
+    async fn has_seventh_level(&self) -> bool {
+        self.level.wait_for(Level::SIXTH).await;
+        self.level.get() >= Level::SEVENTH
+    }
+
     /// Keeps the running work equal to what the projection requires.
     async fn follow_projection(self: Arc<Self>) -> Infallible {
         let mut updates = self.stores.fleet_projection.clone();

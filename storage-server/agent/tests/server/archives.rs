@@ -389,6 +389,7 @@ async fn ticket_cannot_change_a_repository() {
         acceptance: None,
         loss: None,
         correction: None,
+        expiry: Default::default(),
         lost: Vec::new(),
     };
     server.publish(|tasks| tasks.terms = [(ArchiveId(1), terms)].into()).await;

@@ -101,6 +101,7 @@ impl Linked {
         let terms = self.mirrors.0.terms.of_copy(self.copy());
         Retention {
             horizon: terms.as_ref().map_or(Timestamp(0), |terms| terms.trash_horizon),
+            rules: terms.as_ref().map(|terms| terms.expiry),
             last_deletion: terms.map_or(Timestamp(0), |terms| terms.last_deletion),
             now: self.mirrors.now(),
             defers_deletions: self.pairing.defers_deletions,

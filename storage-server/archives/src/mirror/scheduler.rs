@@ -32,7 +32,7 @@ use crate::{ArchiveStore, ChangedCopies, ClientError};
 const ROUNDS_MAX: usize = 16;
 const TRANSFERS_MAX: usize = 8;
 /// A pass lists the whole copy, so those of a copy that keeps changing get rarer. The delay between a change and its pass is this
-/// fraction of the time for which the copy has been changing.
+/// fraction of the time for which the copy has been changing, without the rounds: a first copy can take days.
 const DELAY_FRACTION: u32 = 10;
 const DELAY_MIN: Duration = Duration::from_secs(1);
 const DELAY_MAX: Duration = Duration::from_secs(60);
@@ -119,6 +119,7 @@ struct Started {
     role: Role,
     partner: Location,
     needs: Needs,
+    at: Instant,
 }
 
 impl Started {
@@ -231,16 +232,17 @@ impl Scheduler<'_> {
             activity.repair_at = Some(Instant::now() + backoff(activity.repairs, REPAIR_BACKOFF_MAX));
             activity.repairs += 1;
         }
-        let started = Started { copy, role, partner, needs };
+        let started = Started { copy, role, partner, needs, at: Instant::now() };
         self.transfers += usize::from(started.is_transfer());
         Some(started)
     }
 
     fn finish(&mut self, started: Started, outcome: Result<Outcome, ClientError>) {
-        let Started { copy, role, partner, needs } = started;
+        let Started { copy, role, partner, needs, at } = started;
         self.transfers -= usize::from(started.is_transfer());
         let (now, has_damage) = (self.mirrors.now(), self.store.has_damage(copy));
         let Some(activity) = self.active.get_mut(&copy) else { return };
+        activity.since += at.elapsed();
         let before = activity.progress.clone();
         activity.failures = if outcome.is_ok() { 0 } else { activity.failures + 1 };
         if !has_damage {

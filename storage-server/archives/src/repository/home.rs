@@ -115,10 +115,15 @@ impl Gate {
     ) -> Result<T, ArchiveRefusal> {
         let gate = self.clone();
         self.store().note_client();
-        self.store().in_copy(self.copy, move |copy| work(&gate, copy, gate.check()?)).await
+        self.store()
+            .in_copy(self.copy, move |copy| {
+                let pass = gate.check(copy)?;
+                work(&gate, copy, pass)
+            })
+            .await
     }
 
-    fn check(&self) -> Result<Pass, ArchiveRefusal> {
+    fn check(&self, copy: &LockedCopy<'_>) -> Result<Pass, ArchiveRefusal> {
         let terms = self.repositories.current_terms(self.repository).filter(|terms| terms.home.copy == self.copy);
         let terms = terms.ok_or_else(not_here)?;
         // A sealed copy may not know that another one is the home, with other objects and credentials. It answers nothing.
@@ -133,8 +138,8 @@ impl Gate {
             return Err(Code::ServerBusy.because("the repository is being rolled back"));
         }
         match credential.access {
-            Access::RestoreAt(time) if time < terms.trash_horizon => {
-                Err(Code::AccessDenied.because(format!("the trash no longer reaches back to {time}")))
+            Access::RestoreAt(time) if !copy.state().expiry(&terms).has_state_at(time) => {
+                Err(Code::AccessDenied.because(format!("neither the trash nor a restore point has the state of {time} any more")))
             }
             _ => Ok(Pass { terms, credential }),
         }

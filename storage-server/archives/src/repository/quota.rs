@@ -4,17 +4,22 @@
 //! Packs are encrypted, and those of a prune look like those of a backup. But a prune has read what it stores again. Only a
 //! snapshot completes a backup, so snapshots never get such room.
 
-use bursar_domain::{repository::LOCKS_MAX, store_point::Quota, wording};
+use bursar_domain::{
+    repository::{LOCKS_MAX, RestorePoint},
+    store_point::Quota,
+    wording,
+};
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, OBJECT_BYTES_MAX, ObjectKind};
 
 use super::{recent_puts::RecentPuts, runs::Runs};
-use crate::state::Catalogue;
+use crate::state::{Catalogue, Expiry};
 
 const LOCK_BYTES_MAX: u64 = 64 << 10;
 /// The room for an index, and for the packs that a prune reads from its cache, as a fraction of the quota.
 const MARGIN_FRACTION: u64 = 10;
 const MARGIN_BYTES_MIN: u64 = 64 << 10;
-/// A repository and its trash together can take this many times the quota.
+/// A repository and its trash together can take this many times the quota. Restore points do not count: nothing ends them early,
+/// and none is larger than the repository was.
 const TRASH_FACTOR: u64 = 4;
 /// The unfinished uploads of a repository together can take this many times the room of one.
 const UNFINISHED_FACTOR: u64 = 8;
@@ -29,6 +34,8 @@ pub(crate) struct Session {
     pub(super) has_deleted: bool,
     /// See [`Usage::needed_quota`](bursar_domain::repository::Usage::needed_quota).
     pub(crate) needed_quota: Option<u64>,
+    /// The restore points that the last sync has planned to take, until it has ended.
+    pub(crate) arriving_points: Vec<RestorePoint>,
     pub(super) recent_puts: RecentPuts,
     pub(super) runs: Runs,
     pub(super) healing: super::healing::RepairTracker,
@@ -60,6 +67,7 @@ impl Room {
     pub(super) fn of(
         catalogue: &Catalogue,
         session: &Session,
+        expiry: &Expiry,
         quota: Quota,
         objects_max: u64,
         kind: ObjectKind,
@@ -73,11 +81,14 @@ impl Room {
         // A prune that does not repack adds only indexes, so they get further room at each limit.
         let is_index = kind == ObjectKind::Index;
         if objects >= objects_max - if is_index { LOCKS_MAX / 2 } else { LOCKS_MAX } {
-            let detail = format!("the repository and its trash have {objects} objects. {PRUNE}, then have the trash emptied");
+            let detail = format!(
+                "the repository, its trash and its restore points have {objects} objects. {PRUNE}, then wait until they expire"
+            );
             return Err(Code::TooManyObjects.because(detail));
         }
         let Quota::Bytes(quota) = quota else { return Ok(unlimited) };
-        let (used, trash) = (catalogue.bytes, catalogue.trash_bytes);
+        let used = catalogue.bytes;
+        let trash = expiry.bytes_in_trash(catalogue);
         // The quota may have been lowered below what earlier backups have stored.
         let base = if used > quota { quota.max(catalogue.backed_up_bytes()) } else { quota };
         let margin = (base / MARGIN_FRACTION).max(MARGIN_BYTES_MIN);
@@ -107,7 +118,7 @@ impl Room {
                 wording::size(quota)
             )),
             Limit::Trash { trash, quota } => Code::QuotaReached.because(format!(
-                "the trash has {}, with a quota of {}. Have the trash emptied, or the quota raised",
+                "the trash has {}, with a quota of {}. Have the quota raised, or wait until the trash expires",
                 wording::size(trash),
                 wording::size(quota)
             )),
@@ -145,7 +156,9 @@ mod tests {
     const OBJECTS_MAX: u64 = 5_000;
 
     fn fits(catalogue: &Catalogue, kind: ObjectKind, size: u64) -> bool {
-        Room::of(catalogue, &Session::default(), Quota::Bytes(QUOTA), OBJECTS_MAX, kind).and_then(|room| room.check(size)).is_ok()
+        Room::of(catalogue, &Session::default(), &Expiry::default(), Quota::Bytes(QUOTA), OBJECTS_MAX, kind)
+            .and_then(|room| room.check(size))
+            .is_ok()
     }
 
     #[test]

@@ -5,96 +5,100 @@ use std::collections::BTreeSet;
 use bursar_domain::{Timestamp, archive::DAY_MS, repository::Usage};
 use bursar_protocol::ObjectKind;
 
-use crate::state::{Catalogue, MassDeletions, Object};
+use crate::state::{Catalogue, Expiry, MassDeletions, Object};
 
-/// The bytes of packs that the deletions of a period have taken, and those that they have left.
-#[derive(Default)]
-struct Balance {
-    lost: u64,
-    left: u64,
-}
-
-impl Balance {
-    const fn add(&mut self, lost: u64, left: u64) {
-        self.lost += lost;
-        self.left += left;
-    }
-}
+/// A mass deletion takes the snapshots of more than this many times the days that it leaves.
+const DAYS_FACTOR: usize = 2;
+/// A mass deletion that forgets no snapshot takes more than this many times the data that it leaves.
+const DATA_FACTOR: u64 = 9;
 
 impl Catalogue {
-    /// Deletions up to `accepted_until` do not count as mass deletions.
-    pub(crate) fn usage(&self, accepted_until: Timestamp, needed_quota: Option<u64>) -> Usage {
+    /// Deletions up to `accepted_until` do not count as mass deletions. Nor do those up to `complete_from`: of these, the copy has only
+    /// what restore points need.
+    pub(crate) fn usage(&self, expiry: &Expiry, accepted_until: Timestamp, complete_from: Timestamp) -> Usage {
         let snapshots = self.of_kind(ObjectKind::Snapshots).map(Object::arrived).collect();
         let last_snapshot = self.visible(ObjectKind::Snapshots).map(Object::arrived).max();
         let received_bytes = last_snapshot.map_or(0, |last| self.timeline().bytes_of_backup(last, &snapshots));
+        let is_only_in_trash =
+            |snapshot: &Object<'_>| !snapshot.is_in_any(&expiry.points) && self.find(snapshot.key(), None).is_none();
+        let hidden = self.of_kind(ObjectKind::Snapshots).filter(|snapshot| snapshot.deleted() > Some(expiry.horizon));
+        let trash_snapshots = hidden.filter(is_only_in_trash).count() as u64;
+        let complete_from = complete_from.max(expiry.horizon);
+        let mass_deletions = self.find_mass_deletions(accepted_until.max(complete_from));
         Usage {
             bytes: self.bytes,
-            trash_bytes: self.trash_bytes,
+            trash_bytes: expiry.bytes_in_trash(self),
             snapshots: self.visible(ObjectKind::Snapshots).count() as u64,
             last_snapshot,
             received_bytes,
             last_deletion: self.last_deletion(),
-            mass_deletion: self.last_mass_deletion(accepted_until),
-            needed_quota,
+            mass_deletion: mass_deletions.latest.filter(|latest| *latest > complete_from),
+            needed_quota: None,
             initialized: self.of_kind(ObjectKind::Config).map(Object::arrived).min(),
             head: None,
+            deletions_began: mass_deletions.began,
+            trash_snapshots: (trash_snapshots > 0).then_some(trash_snapshots),
         }
     }
 
     /// Checks the end of each day's deletions. The times are on the disk, so a restart or a move hides nothing.
-    fn last_mass_deletion(&self, accepted_until: Timestamp) -> Option<Timestamp> {
-        let MassDeletions { mut searched_until, mut latest } = self.mass_deletions.get();
-        let is_new = |end: &Timestamp| *end > accepted_until && *end >= searched_until;
+    fn find_mass_deletions(&self, since: Timestamp) -> MassDeletions {
+        let mut found = self.mass_deletions.get();
+        found.began = found.began.filter(|_| found.latest > Some(since));
+        let is_new = |end: &Timestamp| *end > since && *end >= found.searched_until;
         let ends = Vec::from_iter(self.timeline().days().map(|day| day.last).filter(is_new));
         for end in ends {
-            if self.is_mass_deletion(Timestamp(end.0.saturating_sub(DAY_MS)).max(accepted_until), end) {
-                latest = Some(end);
+            let after = Timestamp(end.0.saturating_sub(DAY_MS)).max(since);
+            if self.is_mass_deletion(after, end) {
+                found.latest = Some(end);
+                found.began = found.began.or_else(|| self.all().filter_map(Object::deleted).filter(|time| *time > after).min());
             }
-            searched_until = end;
+            found.searched_until = end;
         }
-        self.mass_deletions.set(MassDeletions { searched_until, latest });
-        latest
+        self.mass_deletions.set(found);
+        found
     }
 
-    /// Whether the deletions of a period have taken more data than they left, the snapshots of more days, or a key.
-    ///
-    /// The number of snapshots says little: a policy that keeps one of each day deletes most of them.
+    /// Whether the deletions of a period go beyond what restic's maintenance does. It is only an early warning: a server that cannot
+    /// read the data cannot tell the intent, so restore points are the protection.
     fn is_mass_deletion(&self, after: Timestamp, end: Timestamp) -> bool {
         let is_deleted = |object: &Object<'_>| object.deleted().is_some_and(|deleted| after < deleted && deleted <= end);
         let is_left = |object: &Object<'_>| object.arrived() <= end && !object.is_expired(end);
         let snapshots = || self.of_kind(ObjectKind::Snapshots);
-        let day = |snapshot: Object<'_>| snapshot.arrived().0 / DAY_MS;
-        let days_left: BTreeSet<_> = snapshots().filter(is_left).map(day).collect();
-        let days_lost = &snapshots().filter(is_deleted).map(day).collect::<BTreeSet<_>>() - &days_left;
         let Some(last_snapshot) = snapshots().map(Object::arrived).filter(|arrived| *arrived <= end).max() else {
             return false;
         };
+        // The number of snapshots says little: a policy that keeps one of each day deletes most of them.
+        let day = |snapshot: Object<'_>| snapshot.arrived().0 / DAY_MS;
+        let days_left: BTreeSet<_> = snapshots().filter(is_left).map(day).collect();
+        let days_deleted: BTreeSet<_> = snapshots().filter(is_deleted).map(day).collect();
+        if days_deleted.difference(&days_left).count() > DAYS_FACTOR * days_left.len() {
+            return true;
+        }
         // restic deletes an object after a failed upload. Such an object is new, and belongs to no backup yet.
         let is_lost = |object: &Object<'_>| is_deleted(object) && object.arrived() <= last_snapshot.max(after);
-        let (mut old, mut all, mut repacked) = (Balance::default(), Balance::default(), 0);
-        let days = Vec::from_iter(self.timeline().days().filter(|day| day.last > after && day.first <= end));
-        let lost_max: u64 = days.iter().map(|day| day.pack_bytes).sum();
-        let old_lost_max: u64 = days.iter().filter(|day| day.oldest <= after).map(|day| day.pack_bytes).sum();
+        let keys = || self.of_kind(ObjectKind::Keys);
+        if keys().any(|key| is_lost(&key)) && !keys().any(|key| is_left(&key)) {
+            return true;
+        }
+        let lost_max: u64 =
+            self.timeline().days().filter(|day| day.last > after && day.first <= end).map(|day| day.pack_bytes).sum();
+        // The prune after a `forget` can take any share of the data, but not all.
+        let factor = if days_deleted.is_empty() { DATA_FACTOR } else { u64::MAX };
+        let mut lost: u64 = 0;
+        let mut left: u64 = 0;
         for pack in self.of_kind(ObjectKind::Data) {
-            if all.left >= lost_max && old.left >= old_lost_max {
+            if left.saturating_mul(factor) >= lost_max {
                 // The remaining packs cannot change the result, so a small deletion visits only a few.
-                break;
+                return false;
             }
-            let size = pack.entry.size;
-            let (lost, left) = (if is_lost(&pack) { size } else { 0 }, if is_left(&pack) { size } else { 0 });
-            all.add(lost, left);
-            if pack.arrived() <= after {
-                old.add(lost, left);
-            }
-            if pack.arrived() > last_snapshot {
-                repacked += left;
+            if is_lost(&pack) {
+                lost += pack.entry.size;
+            } else if is_left(&pack) {
+                left += pack.entry.size;
             }
         }
-        // Repacked data and garbage look the same, so new packs offset only the deletion of packs that arrived in this period.
-        let has_lost_most = old.lost > old.left || all.lost.saturating_sub(repacked) > all.left;
-        // restic needs the configuration and a key to decrypt the repository. The server cannot verify a new key.
-        let mut keys = self.of_kind(ObjectKind::Config).chain(self.of_kind(ObjectKind::Keys));
-        days_lost.len() > days_left.len() || has_lost_most || keys.any(|key| is_lost(&key))
+        lost > left.saturating_mul(factor)
     }
 }
 
@@ -108,13 +112,17 @@ mod tests {
     use crate::state::Stored;
 
     /// Each object has a kind, a size, the day of its arrival and that of its deletion.
-    fn has_mass_deletion(objects: &[(ObjectKind, u64, u64, Option<u64>)]) -> bool {
+    fn usage_of(objects: &[(ObjectKind, u64, u64, Option<u64>)]) -> Usage {
         let (mut catalogue, time) = (Catalogue::default(), |day| Timestamp(day * DAY_MS));
         for (number, &(kind, size, arrived, deleted)) in (0..).zip(objects) {
             let key = ObjectKey { kind, id: Hash([number; 32]) };
             catalogue.add(Stored { key, arrived: time(arrived), deleted: deleted.map(time) }, size);
         }
-        catalogue.usage(Timestamp(0), None).mass_deletion.is_some()
+        catalogue.usage(&Expiry::default(), Timestamp(0), Timestamp(0))
+    }
+
+    fn has_mass_deletion(objects: &[(ObjectKind, u64, u64, Option<u64>)]) -> bool {
+        usage_of(objects).mass_deletion.is_some()
     }
 
     #[test]
@@ -135,7 +143,7 @@ mod tests {
                 if dice.chance(50) {
                     continue;
                 }
-                let usage = catalogue.usage(Timestamp(0), None);
+                let usage = catalogue.usage(&Expiry::default(), Timestamp(0), Timestamp(0));
                 let previous =
                     catalogue.of_kind(Snapshots).map(|it| Some(it.arrived())).filter(|at| *at < usage.last_snapshot).max();
                 let is_received =
@@ -154,31 +162,38 @@ mod tests {
     const SNAPSHOT: (ObjectKind, u64, u64, Option<u64>) = (Snapshots, 1, 2, None);
 
     #[test]
-    fn most_of_the_data_is_a_mass_deletion() {
-        assert!(!has_mass_deletion(&[SNAPSHOT, (Data, 50, 1, Some(5)), (Data, 50, 1, None)]));
-        assert!(has_mass_deletion(&[SNAPSHOT, (Data, 51, 1, Some(5)), (Data, 50, 1, None)]));
+    fn nearly_all_data_is_a_mass_deletion() {
+        assert!(!has_mass_deletion(&[SNAPSHOT, (Data, 90, 1, Some(5)), (Data, 10, 1, None)]));
+        assert!(has_mass_deletion(&[SNAPSHOT, (Data, 91, 1, Some(5)), (Data, 10, 1, None)]));
     }
 
     #[test]
-    fn new_garbage_hides_no_deletion() {
-        assert!(has_mass_deletion(&[SNAPSHOT, (Data, 50, 1, Some(5)), (Data, 500, 5, None)]));
+    fn prune_after_a_forget_may_take_all_but_one_pack() {
+        let forgotten = (Snapshots, 1, 1, Some(5));
+        assert!(!has_mass_deletion(&[SNAPSHOT, forgotten, (Data, 1_000, 1, Some(5)), (Data, 1, 2, None)]));
+        assert!(has_mass_deletion(&[SNAPSHOT, forgotten, (Data, 1_000, 1, Some(5)), (Data, 1, 2, Some(5))]));
     }
 
     #[test]
-    fn repacking_a_new_repository_is_no_mass_deletion() {
-        let mut catalogue = Catalogue::default();
-        for (number, kind, size, deleted) in [(1, Data, 100, Some(Timestamp(4))), (2, Snapshots, 1, None), (3, Data, 90, None)] {
-            let key = ObjectKey { kind, id: Hash([number; 32]) };
-            catalogue.add(Stored { key, arrived: Timestamp(number.into()), deleted }, size);
-        }
-        assert_eq!(catalogue.usage(Timestamp(0), None).mass_deletion, None);
+    fn snapshots_of_most_days_are_a_mass_deletion() {
+        let [first, second, third] = [1, 3, 4].map(|day| (Snapshots, 1, day, Some(5)));
+        assert!(!has_mass_deletion(&[SNAPSHOT, first, second]));
+        let usage = usage_of(&[SNAPSHOT, first, second, third]);
+        assert_eq!([usage.mass_deletion, usage.deletions_began], [Some(Timestamp(5 * DAY_MS)); 2]);
+        assert_eq!(usage.trash_snapshots, Some(3));
     }
 
     #[test]
-    fn key_of_a_snapshot_is_a_mass_deletion() {
+    fn repacking_everything_is_no_mass_deletion() {
+        assert!(!has_mass_deletion(&[SNAPSHOT, (Data, 100, 1, Some(5)), (Data, 30, 5, None)]));
+    }
+
+    #[test]
+    fn only_the_last_key_is_a_mass_deletion() {
         for kind in [Config, Keys] {
-            assert!(has_mass_deletion(&[SNAPSHOT, (kind, 1, 1, Some(5)), (kind, 1, 5, None)]));
+            assert!(!has_mass_deletion(&[SNAPSHOT, (kind, 1, 1, Some(5)), (kind, 1, 5, None)]));
         }
+        assert!(has_mass_deletion(&[SNAPSHOT, (Keys, 1, 1, Some(5))]));
     }
 
     #[test]

@@ -11,7 +11,7 @@ use std::{
     ops::Bound,
 };
 
-use bursar_domain::{Hash, Timestamp};
+use bursar_domain::{Hash, Timestamp, repository::RestorePoint};
 use bursar_protocol::{ObjectKey, ObjectKind, ObjectName};
 
 use super::{Change, Entry, Periods, Stored, timeline::Timeline};
@@ -24,8 +24,11 @@ pub(crate) struct Catalogue {
     timeline: RefCell<Option<Timeline>>,
     /// The last result of [`backed_up_bytes`](Self::backed_up_bytes). Each put of a prune in a full repository needs it.
     backed_up: Cell<BackedUp>,
+    /// The last result of [`expired_bytes`](Self::expired_bytes). Each put needs it for the quota.
+    expired: Cell<Expired>,
     /// Without the trash and the locks.
     pub(crate) bytes: u64,
+    /// Includes what restore points keep.
     pub(crate) trash_bytes: u64,
     /// The time of the latest change.
     pub(crate) latest: Timestamp,
@@ -60,11 +63,19 @@ struct BackedUp {
     bytes: u64,
 }
 
+#[derive(Clone, Copy, Default)]
+struct Expired {
+    horizon: Timestamp,
+    bytes: u64,
+}
+
 /// What the search for mass deletions has found so far.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct MassDeletions {
     pub(crate) searched_until: Timestamp,
     pub(crate) latest: Option<Timestamp>,
+    /// The first deletion of those that no operator has accepted.
+    pub(crate) began: Option<Timestamp>,
 }
 
 /// The other fields are derived.
@@ -145,6 +156,10 @@ impl Object<'_> {
         self.periods.is_visible(at) && (at.is_none() || !self.file.is_lock())
     }
 
+    pub(crate) fn is_in_any(self, points: &[RestorePoint]) -> bool {
+        !self.file.is_lock() && self.periods.is_in_any(points)
+    }
+
     /// Whether it is part of the history that copies share. Locks and spare files are not.
     pub(crate) fn is_shared(self) -> bool {
         !self.file.is_lock() && !self.periods.is_spare()
@@ -199,6 +214,10 @@ impl Catalogue {
         };
         self.trash_bytes = change(self.trash_bytes, object.entry.size);
         self.trash_digest ^= fingerprint;
+        let expired = self.expired.get_mut();
+        if deleted <= expired.horizon {
+            expired.bytes = change(expired.bytes, object.entry.size);
+        }
         // A rollback, a merge or the expiry has changed a period that was searched already.
         if deleted <= self.mass_deletions.get().searched_until {
             self.mass_deletions.take();
@@ -233,6 +252,13 @@ impl Catalogue {
     pub(crate) fn expired(&self, horizon: Timestamp) -> impl Iterator<Item = Object<'_>> {
         let has_any = self.timeline().days().next().is_some_and(|day| day.first <= horizon);
         has_any.then(|| self.all().filter(move |object| object.is_expired(horizon))).into_iter().flatten()
+    }
+
+    pub(super) fn expired_bytes(&self, horizon: Timestamp) -> u64 {
+        if self.expired.get().horizon != horizon {
+            self.expired.set(Expired { horizon, bytes: self.expired(horizon).map(|object| object.entry.size).sum() });
+        }
+        self.expired.get().bytes
     }
 
     pub(crate) fn len(&self) -> usize {

@@ -14,7 +14,10 @@ use std::{
     ops::RangeInclusive,
 };
 
-use bursar_domain::{Timestamp, repository::JournalHead};
+use bursar_domain::{
+    Timestamp,
+    repository::{JournalHead, RestorePoint},
+};
 use serde::{Deserialize, Serialize};
 
 use super::Stored;
@@ -65,6 +68,8 @@ pub(crate) enum Fact {
         first: Timestamp,
         last: Timestamp,
     },
+    Point(RestorePoint),
+    PointEnded(Timestamp),
     Head(Head),
 }
 
@@ -75,6 +80,8 @@ pub(crate) struct History {
     pub(crate) given_up: BTreeSet<Stored>,
     /// Only objects that were deleted up to this time can have expired.
     pub(crate) horizon: Timestamp,
+    /// The restore points whose objects the copy has, by their time.
+    pub(crate) points: BTreeMap<Timestamp, RestorePoint>,
     /// Covers all times that were corrected.
     corrected: Option<RangeInclusive<Timestamp>>,
     /// The last number of each run.
@@ -91,7 +98,7 @@ enum Recent {
 /// What is recent depends on the last checkpoint.
 impl PartialEq for History {
     fn eq(&self, other: &Self) -> bool {
-        self.head == other.head && self.given_up == other.given_up && self.horizon == other.horizon
+        self.head == other.head && self.given_up == other.given_up && self.horizon == other.horizon && self.points == other.points
     }
 }
 
@@ -166,7 +173,9 @@ impl History {
     pub(crate) fn facts_after(&self, number: u64) -> impl Iterator<Item = Fact> {
         let runs = self.runs.iter().filter(move |(_, last)| **last > number).map(|(id, last)| Fact::Run { id: *id, last: *last });
         let corrected = self.corrected.iter().map(|times| Fact::Corrected { first: *times.start(), last: *times.end() });
-        runs.chain(self.rollbacks.iter().copied().map(Fact::Rollback)).chain(corrected).chain([Fact::Horizon(self.horizon)])
+        let rollbacks = self.rollbacks.iter().copied().map(Fact::Rollback);
+        let points = self.points.values().copied().map(Fact::Point);
+        runs.chain(rollbacks).chain(corrected).chain(points).chain([Fact::Horizon(self.horizon)])
     }
 
     /// Whether the time in the name of a file can be that of a clock that was ahead.
@@ -203,6 +212,8 @@ impl History {
                 let (start, end) = self.corrected.take().map_or((first, last), RangeInclusive::into_inner);
                 self.corrected = Some(start.min(first)..=end.max(last));
             }
+            Fact::Point(point) => _ = self.points.insert(point.at, point),
+            Fact::PointEnded(at) => _ = self.points.remove(&at),
             Fact::Head(head) => self.move_to(head),
         }
     }

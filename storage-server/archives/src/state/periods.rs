@@ -12,7 +12,7 @@
 
 use std::{fmt, slice};
 
-use bursar_domain::Timestamp;
+use bursar_domain::{Timestamp, repository::RestorePoint};
 
 use super::{Rollback, Stored};
 
@@ -113,6 +113,10 @@ impl Periods {
             None => self.deleted().is_none(),
             Some(at) => self.all().any(|period| period.from <= at && at < period.until),
         }
+    }
+
+    pub(crate) fn is_in_any(&self, points: &[RestorePoint]) -> bool {
+        points.iter().any(|point| self.is_visible(Some(point.at)))
     }
 
     pub(crate) fn arrived(&self) -> Timestamp {

@@ -28,8 +28,6 @@ pub(crate) struct Deletions {
     pub(crate) first: Timestamp,
     pub(crate) last: Timestamp,
     pub(crate) pack_bytes: u64,
-    /// The earliest arrival of any of them.
-    pub(crate) oldest: Timestamp,
 }
 
 /// The sums cannot follow a change.
@@ -71,11 +69,10 @@ impl Timeline {
             *bytes = bytes.saturating_add(object.entry.size);
         }
         let Some(deleted) = object.deleted() else { return };
-        let empty = Deletions { first: deleted, last: deleted, pack_bytes: 0, oldest: object.arrived() };
+        let empty = Deletions { first: deleted, last: deleted, pack_bytes: 0 };
         let day = self.days.entry(deleted.0 / DAY_MS).or_insert(empty);
         day.first = day.first.min(deleted);
         day.last = day.last.max(deleted);
-        day.oldest = day.oldest.min(object.arrived());
         if object.kind() == ObjectKind::Data {
             day.pack_bytes = day.pack_bytes.saturating_add(object.entry.size);
         }

@@ -67,6 +67,8 @@ pub(crate) struct Accounts {
     pub(super) changed_usage: BTreeSet<CopyId>,
     /// The large copies whose files are to be compared in the background.
     pub(super) uncompared: BTreeSet<CopyId>,
+    /// The repositories whose packs are to be measured in the background.
+    pub(super) unmeasured: BTreeMap<CopyId, super::PackCheck>,
     pub(super) changed_copies: ChangedCopies,
     pub(super) unchecked: UncheckedReads,
     /// When a client last used the store point.
@@ -153,6 +155,7 @@ impl Accounts {
         self.incoming.remove(&copy);
         self.missing.remove(&copy);
         self.uncompared.remove(&copy);
+        self.unmeasured.remove(&copy);
         self.changed_sizes.remove(&copy);
         self.changed_damage.remove(&copy);
     }

@@ -67,12 +67,12 @@ impl LockedCopy<'_> {
         while let Some(section) = sections.next(folder)? {
             differences.add(state, &section);
         }
-        if has_gaps && !sections.unlisted.is_empty() {
+        if has_gaps && sections.has_unlisted {
             // A new journal without the files of that shard would let them expire.
             return Err(io::Error::other("the journal has lost records, and a subdirectory cannot be listed"));
         }
         let Differences { unknown, mut vanished } = differences;
-        if !sections.unlisted.is_empty() {
+        if sections.has_unlisted {
             vanished.retain(|name| !read_entry(folder, name).is_ok_and(|found| found == state.get(name)));
         }
         for name in suspects.into_iter().chain(outdated).filter(|name| !vanished.contains(name)) {

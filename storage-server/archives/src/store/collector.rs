@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, io, mem};
 
-use bursar_domain::{Timestamp, archive::CopyId};
+use bursar_domain::{archive::CopyId, repository::Terms};
 use bursar_net::Folder;
 use bursar_protocol::{ArchiveRefusal, ObjectName};
 use tracing::{debug, warn};
@@ -119,11 +119,13 @@ impl LockedCopy<'_> {
         sync_shards(&*self.folder, &shards)
     }
 
-    /// Removes objects that have been in the trash since `horizon`.
-    pub(crate) fn expire(&mut self, horizon: Timestamp, mut names: Vec<ObjectName>) -> io::Result<()> {
+    /// Removes objects that have left the trash and all restore points. The same batch ends the points that could lack them.
+    pub(crate) fn expire(&mut self, terms: &Terms, mut names: Vec<ObjectName>) -> io::Result<()> {
+        let expiry = self.expiry_for_collector(terms);
         // A sync can have brought one back since it was chosen.
-        names.retain(|name| self.catalogue().named(name).is_some_and(|object| object.is_expired(horizon)));
-        self.remove_noting(names, vec![Fact::Horizon(horizon)])
+        names.retain(|name| self.catalogue().named(name).is_some_and(|object| expiry.may_remove(object)));
+        let ended = self.state.restore_points().into_iter().filter(|point| !expiry.has_state_at(point.at));
+        self.remove_noting(names, ended.map(|point| Fact::PointEnded(point.at)).chain([Fact::Horizon(expiry.horizon)]).collect())
     }
 
     /// The facts tell other copies why the objects are absent.

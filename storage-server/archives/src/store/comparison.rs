@@ -19,7 +19,7 @@ use tracing::warn;
 use super::{ArchiveStore, LockedCopy};
 use crate::{
     object::read_entry,
-    shards::{Section, Sections, Shard},
+    shards::{Section, Sections},
     state::{Entry, State, Stored},
 };
 
@@ -63,11 +63,6 @@ pub(crate) struct SectionReader {
 impl SectionReader {
     pub(crate) async fn begin(store: &ArchiveStore, folder: Box<dyn Folder>) -> Result<Self, ArchiveRefusal> {
         store.run(|_| Ok(Self { sections: Sections::of(&*folder)?, folder })).await
-    }
-
-    /// The shards that could not be listed so far.
-    pub(crate) const fn unlisted(&self) -> &BTreeSet<Shard> {
-        &self.sections.unlisted
     }
 
     pub(crate) async fn next(mut self, store: &ArchiveStore) -> Result<Option<(Section, Self)>, ArchiveRefusal> {

@@ -8,7 +8,7 @@ use std::{
 use bursar_domain::{
     Timestamp,
     archive::CopyId,
-    repository::{Correction, JournalHead, Terms},
+    repository::{Correction, JournalHead, RestorePoint, Terms},
 };
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectKey};
 use tracing::info;
@@ -161,8 +161,10 @@ impl LockedCopy<'_> {
         let history = Vec::from_iter(self.state.history().into_iter().flat_map(History::facts));
         let mut times: BTreeSet<_> = objects().flat_map(|object| object.periods.times()).chain([catalogue.latest]).collect();
         for fact in &history {
-            if let Fact::Rollback(rollback) = fact {
-                times.extend([rollback.at, rollback.to]);
+            match fact {
+                Fact::Rollback(rollback) => times.extend([rollback.at, rollback.to]),
+                Fact::Point(point) => _ = times.insert(point.at),
+                _ => {}
             }
         }
         // The reported time can be that of a horizon which only the ledger has.
@@ -189,6 +191,7 @@ impl LockedCopy<'_> {
             edits.push(Edit::fact(match fact {
                 Fact::Rollback(Rollback { at, to }) => Fact::Rollback(Rollback { at: correct(at), to: correct(to) }),
                 Fact::Horizon(horizon) => Fact::Horizon(horizon.min(at)),
+                Fact::Point(point) => Fact::Point(RestorePoint { at: correct(point.at), ..point }),
                 other => other,
             }));
         }

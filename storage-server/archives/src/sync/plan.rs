@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use bursar_domain::Timestamp;
+use bursar_domain::{Timestamp, repository::RestorePoint};
 use bursar_protocol::{ArchiveRefusal, ObjectInfo, ObjectKind, ObjectName};
 
 use super::{Mode, PeerRole, Retention, offer::Offer};
@@ -49,6 +49,11 @@ pub(super) struct Plan {
     pub(super) losses: Vec<ObjectName>,
     pub(super) history: Vec<Change>,
     pub(super) damaged_at_peer: BTreeSet<Stored>,
+    /// The restore points of the peer that the own copy gets.
+    pub(super) new_points: Vec<RestorePoint>,
+    /// The hidden uploads that the new points need.
+    pub(super) needed_by_points: Vec<Stored>,
+    pub(super) ended_points: Vec<Timestamp>,
 }
 
 pub(super) struct Planner<'p> {
@@ -124,8 +129,17 @@ fn missed_rollbacks(state: &State, other: &State) -> Vec<Rollback> {
     let is_safe = |object: Object<'_>| {
         object.arrived() <= first.at || (has_other_missed_none && other.catalogue().counterpart(object.file).is_some())
     };
-    let are_possible = rollbacks.iter().all(|rollback| rollback.to >= own.horizon) && shared(state).all(is_safe);
+    let are_possible = rollbacks.iter().all(|rollback| rollback.to >= own.horizon || own.points.contains_key(&rollback.to))
+        && shared(state).all(is_safe);
     if are_possible { rollbacks } else { Vec::new() }
+}
+
+/// When an object that has expired in `state` was deleted at the latest. The ledger allows no rollback to a time before the
+/// horizon, except to a restore point, and that would have kept the object.
+fn deleted_no_later_than(state: &State, object: Object<'_>) -> Timestamp {
+    let mut points = state.restore_points().into_iter().map(|point| point.at);
+    let next_point = points.find(|at| *at > object.periods.last_change());
+    state.horizon().min(state.catalogue().latest).min(next_point.unwrap_or(state.horizon()))
 }
 
 fn after(rollbacks: &[Rollback], periods: &Periods) -> Periods {
@@ -144,13 +158,23 @@ impl Planner<'_> {
         let may_roll_back_peer = is_join && self.peer_role != PeerRole::Successor;
         let missed_by_peer = if may_roll_back_peer { missed_rollbacks(&offer.state, own) } else { Vec::new() };
         let damaged_at_peer = offer.damaged.iter().filter_map(Stored::parse).map(Stored::upload).collect();
-        let mut plan = Plan { damaged_at_peer, ..Plan::default() };
+        let mut plan =
+            Plan { damaged_at_peer, new_points: self.new_points(), ended_points: self.ended_points(), ..Plan::default() };
+        if self.peer_role == PeerRole::Ancestor {
+            self.add_objects_of_new_points(&mut plan);
+            return Ok(Some(plan));
+        }
+        let points = [own.restore_points(), plan.new_points.clone()].concat();
         for offered in shared(&offer.state) {
             let periods = match mode {
                 Mode::Replace => offered.periods.clone(),
                 Mode::Follow | Mode::CatchUp | Mode::Join => after(&missed_by_peer, offered.periods).as_shown(),
             };
+            if !periods.is_visible(None) && periods.is_in_any(&plan.new_points) && !own.has_given_up(offered.file) {
+                plan.needed_by_points.push(offered.file.upload());
+            }
             match own.catalogue().counterpart(offered.file) {
+                None if self.is_expired(offered, &periods, &points) => {}
                 None => self.add(&mut plan, offered, periods),
                 Some(object) if is_join => self.change(&mut plan, object, after(&missed_by_own, object.periods).union(&periods)),
                 Some(object) => self.change(&mut plan, object, periods),
@@ -180,6 +204,48 @@ impl Planner<'_> {
         if is_uncorrected { retention.horizon } else { retention.horizon.max(own.horizon()) }
     }
 
+    /// The points of the peer that the own copy lacks, and whose objects it gets: with the trash, or because it keeps the point.
+    fn new_points(&self) -> Vec<RestorePoint> {
+        let own = self.own.restore_points();
+        let is_wanted = |point: RestorePoint| {
+            self.mode == Mode::Replace || point.at >= self.own_horizon() || (self.offer.is_whole && self.retention.keeps(point))
+        };
+        self.offer.state.restore_points().into_iter().filter(|point| !own.contains(point) && is_wanted(*point)).collect()
+    }
+
+    /// A mirror keeps the points that its source has ended, but not those whose time its source has corrected.
+    fn ended_points(&self) -> Vec<Timestamp> {
+        let peer = &self.offer.state;
+        let of_peer = peer.restore_points();
+        let has_ended = |at: &Timestamp| match self.mode {
+            Mode::Replace => of_peer.iter().all(|point| point.at != *at),
+            Mode::Follow | Mode::CatchUp => *at > peer.catalogue().latest,
+            Mode::Join => false,
+        };
+        self.own.restore_points().into_iter().map(|point| point.at).filter(has_ended).collect()
+    }
+
+    /// Adds the objects that only the new points need. They have expired in the own history, so they stay hidden.
+    fn add_objects_of_new_points(&self, plan: &mut Plan) {
+        let own = self.own;
+        for offered in shared(&self.offer.state) {
+            if !offered.is_in_any(&plan.new_points) || own.has_given_up(offered.file) {
+                continue;
+            }
+            plan.needed_by_points.push(offered.file.upload());
+            if own.catalogue().counterpart(offered.file).is_none() {
+                let deleted = deleted_no_later_than(own, offered).max(self.offer.state.catalogue().latest);
+                self.add(plan, offered, offered.periods.hidden(deleted).as_shown());
+            }
+        }
+    }
+
+    /// Whether the own copy would remove an object at once that it gets with these periods.
+    fn is_expired(&self, offered: Object<'_>, periods: &Periods, points: &[RestorePoint]) -> bool {
+        let is_needed = periods.is_visible(None) || periods.is_in_any(points);
+        self.mode != Mode::Replace && offered.is_expired(self.own_horizon()) && !is_needed
+    }
+
     fn absent_at_peer(&self) -> Vec<Object<'_>> {
         let Self { own, offer, .. } = *self;
         if offer.is_whole {
@@ -192,12 +258,13 @@ impl Planner<'_> {
     fn add(&self, plan: &mut Plan, offered: Object<'_>, periods: Periods) {
         let name = offered.name();
         let is_lost = offered.entry.hash.is_none() || self.offer.damaged.contains(&name);
-        let horizon = self.own_horizon();
-        let is_expired = offered.is_expired(horizon) && !periods.is_visible(None) && self.mode != Mode::Replace;
-        if is_expired || periods.is_spare() {
+        if periods.is_spare() {
             return;
         }
-        let object = NewObject { name, entry: offered.entry, periods: Some(self.kept(&periods)) };
+        // An object that only a restore point needs is no new deletion, and takes no room in the trash.
+        let is_old = periods.deleted().is_some_and(|deleted| deleted <= self.own_horizon());
+        let periods = if is_old && periods.is_in_any(&plan.new_points) { periods } else { self.kept(&periods) };
+        let object = NewObject { name, entry: offered.entry, periods: Some(periods) };
         let stage = plan.stage(offered.kind());
         if is_lost { stage.lost.push(object) } else { stage.fetches.push(object) }
     }
@@ -237,8 +304,7 @@ impl Planner<'_> {
         let deleted = if is_given_up {
             (self.mode == Mode::Follow).then_some(latest)
         } else if can_have_expired || has_removed(peer, object) || !self.offer.is_whole {
-            // The ledger allows no rollback to a time before the horizon of the peer.
-            Some(if object.arrived() <= peer.horizon() { peer.horizon().min(latest) } else { latest })
+            Some(if object.arrived() <= peer.horizon() { deleted_no_later_than(peer, object) } else { latest })
         } else {
             None
         };
@@ -269,7 +335,7 @@ impl Planner<'_> {
         let Self { own, offer, mode, .. } = *self;
         let peer = &offer.state;
         let mut facts = Vec::from_iter(offer.is_whole.then_some(Fact::Reset));
-        facts.extend(offer.history().facts());
+        facts.extend(offer.history().facts().filter(|fact| !matches!(fact, Fact::Point(_))));
         let mut changes = Vec::new();
         if mode == Mode::Join {
             let has_object = |upload: &Stored| [own, peer].iter().any(|state| state.catalogue().counterpart(*upload).is_some());

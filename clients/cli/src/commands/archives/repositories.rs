@@ -10,7 +10,7 @@ use bursar_wire::{
 };
 use clap::Subcommand;
 
-use super::{lookup::ArchiveReference, rollback::Rollback};
+use super::{lookup::ArchiveReference, restore_points, rollback::Rollback};
 use crate::{
     failure::{Exit, Failure},
     object::ApiObject,
@@ -29,6 +29,13 @@ pub enum RepositoryCommand {
         quota: SetQuota,
         #[command(flatten)]
         options: EditOptions,
+    },
+    /// List the weekly and monthly states of a restic repository that outlast its trash
+    #[command(after_help = "To read one: bursar credential add DEVICE --at TIME --out DIRECTORY\n\
+                            To return to one: bursar archive rollback DEVICE --to TIME")]
+    RestorePoints {
+        #[command(flatten)]
+        archive: ArchiveReference,
     },
     /// Return a restic repository to an earlier time or snapshot, and revoke the credentials that can change it
     #[command(after_help = "To see that time first: bursar credential add DEVICE --at TIME --out DIRECTORY")]
@@ -96,6 +103,7 @@ pub(crate) fn warn_if_pending(session: &mut Session<'_>, archive: &Archive) -> R
 impl RepositoryCommand {
     pub(super) async fn run(self, session: &mut Session<'_>) -> Result<(), Failure> {
         let (Self::Quota { archive, .. }
+        | Self::RestorePoints { archive }
         | Self::Rollback { archive, .. }
         | Self::AcceptDeletions { archive, .. }
         | Self::EmptyTrash { archive, .. }) = &self;
@@ -107,6 +115,7 @@ impl RepositoryCommand {
                 let answer = session.client.put(&format!("{}/quota", archive.api_path()), &quota, options.change()).await?;
                 show(session, &archive, &answer, options.change.dry_run, "changed")
             }
+            Self::RestorePoints { .. } => restore_points::list(session, &archive).await,
             Self::Rollback { rollback, .. } => rollback.run(session, &archive).await,
             Self::AcceptDeletions { options, .. } => {
                 let question = Confirmation::new(format!("Accept the deletions in {described}"), command("accept-deletions"));
@@ -115,7 +124,7 @@ impl RepositoryCommand {
             }
             Self::EmptyTrash { options, .. } => {
                 let question = Confirmation::permanent(format!("Empty the trash of {described}"), command("empty-trash"));
-                let warning = format!("No rollback can bring these {trash} back afterwards.");
+                let warning = format!("Of these {trash}, only what belongs to a restore point stays.");
                 act(session, &archive, "empty-trash", question.with_warning(Some(warning)), &options).await
             }
         }

@@ -35,7 +35,7 @@ const SHORT_ID_DIGITS: usize = 8;
 #[derive(Args, Clone, Debug)]
 #[group(skip)]
 pub struct Rollback {
-    /// Time to return to: RFC 3339, or an age such as 2h
+    /// Time to return to: RFC 3339, an age such as 2h, or the exact time of a restore point
     #[arg(long, value_name = "TIME", value_parser = parse_time, required_unless_present = "to_snapshot")]
     to: Option<String>,
     /// Snapshot to return to, also one that was forgotten: its ID as restic shows it

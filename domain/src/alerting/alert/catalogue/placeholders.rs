@@ -32,6 +32,10 @@ pub(in crate::alerting::alert) fn text(state: &State, kind: Kind, subject: Objec
         (Kind::FreeSpaceLow | Kind::StorePointUnwritable, ObjectRef::StorePoint(id)) if state.level() >= Level::SEVENTH => {
             repository::describe_growth(state, id).map(|growth| format!("{text} ({growth})")).unwrap_or(text)
         }
+        (Kind::MassDeletion, ObjectRef::Archive(id)) => {
+            let began = repository::find(state, id).and_then(|(_, repository)| repository.usage.deletions_began);
+            began.map(|began| format!("{text} (the deletions began at {began:#})")).unwrap_or(text)
+        }
         _ => text,
     }
 }

@@ -6,7 +6,7 @@ use std::pin::pin;
 
 use bursar_domain::archive::{self, Status};
 use bursar_domain::store_point::{self, Condition};
-use bursar_domain::{ArchiveId, ServerId, State, mirror};
+use bursar_domain::{ArchiveId, Level, ServerId, State, mirror};
 use bursar_net::{Files, Volumes};
 use bursar_wire::client::Change;
 use bursar_wire::store_points::{StorePoint, StorePointCondition};
@@ -138,10 +138,29 @@ impl Operator<'_> {
     pub(super) async fn purge_repository(&self) -> Attempt {
         let repository = self.system.workload().backups().repositories.pop().ok_or(NO_TARGET)?;
         let path = format!("archives/{}", repository.archive.0);
+        if self.state().level() >= Level::SEVENTH {
+            self.try_to_delete_under_lock(&path, repository.destination).await?;
+        }
         self.act(&format!("devices/{}/deactivate", repository.device)).await?;
         self.refused(self.act(&format!("{path}/purge")).await, &["trash_delay"])?;
         self.act(&format!("{path}/purge-without-delay")).await?;
         self.until("the repository is deleted", async || Ok(self.state().archives().get(repository.archive).is_none())).await
+    }
+
+    /// No command gets past the lock, also while it is being turned off.
+    async fn try_to_delete_under_lock(&self, archive: &str, destination: u64) -> Attempt {
+        let put = async |part: &str, body: serde_json::Value| {
+            self.client.put(&format!("destinations/{destination}/{part}"), &body, Change::default()).await
+        };
+        put("restore-points", json!({ "weeks": 9, "months": 6 })).await?;
+        for locked in [true, false] {
+            put("trash-lock", json!({ "locked": locked })).await?;
+            self.refused(put("restore-points", json!({ "weeks": 0, "months": 0 })).await, &["trash_locked"])?;
+            self.refused(put("restic", json!({ "trash_seconds": 0 })).await, &["trash_locked"])?;
+            self.refused(self.act(&format!("{archive}/empty-trash")).await, &["trash_locked"])?;
+        }
+        self.until_alert("trash_unlocking").await?;
+        self.until("the lock has ended", async || Ok(!self.is_firing("trash_unlocking").await?)).await
     }
 
     /// The cluster does not pretend to have backups, and takes them again afterwards.

@@ -9,6 +9,7 @@ use bursar_domain::archive::{self, Archive, Status};
 use bursar_domain::store_point::StorePoint;
 use bursar_domain::{ArchiveId, DestinationId, Level, mirror, server};
 use bursar_net::Volumes;
+use bursar_wire::client::Change;
 use bursar_wire::repositories::CredentialAccess;
 use bursar_wire::times::rfc3339;
 use bytes::Bytes;
@@ -180,6 +181,9 @@ impl Operator<'_> {
             let state = self.state();
             let files = lasting_files(&state, self.fleet, state.archives().get(*mirror).ok_or("a successor is gone")?);
             self.act(&format!("archives/{}/failback", source.id.0)).await?;
+            if source.repository.is_some() {
+                self.try_rollback_during_failback(source.id).await?;
+            }
             let has_ended = async || {
                 self.system.unblock_mirrors(self.simulation).await;
                 let state = self.state();
@@ -195,6 +199,17 @@ impl Operator<'_> {
         self.renew_credentials(&returned).await?;
         self.let_clients_work().await;
         self.until_caught_up().await
+    }
+
+    /// A dry run, because the failback can have ended already.
+    async fn try_rollback_during_failback(&self, archive: ArchiveId) -> Attempt {
+        let rollback = json!({ "to": rfc3339(self.state().time()) });
+        let dry_run = Change { dry_run: true, ..Change::default() };
+        let response = self.client.post(&format!("archives/{}/rollback", archive.0), &rollback, dry_run).await;
+        if response.is_err() || self.get(&format!("archives/{}/failback", archive.0)).await?["running"] == true {
+            self.refused(response, &["failback_running"])?;
+        }
+        Ok(())
     }
 
     /// The clients of a repository use its mirror from now on, at first only to restore.

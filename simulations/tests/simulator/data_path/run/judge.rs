@@ -19,6 +19,7 @@ impl Run {
         if self.model.past.values().next_back() != Some(&self.model.visible) {
             self.model.past.insert(entry.moment, self.model.visible);
         }
+        self.compare_points(entry.step, open).await?;
         self.check_refusals().await?;
         self.lost_objects()?;
         match entry.step {
@@ -29,7 +30,7 @@ impl Run {
         }
     }
 
-    async fn list(&self, side: Side, client: Client) -> Verdict<Objects> {
+    pub(super) async fn list(&self, side: Side, client: Client) -> Verdict<Objects> {
         self.fleet.device(side, client).list().await.map_err(|refusal| format!("the {side:?} refuses {client:?}: {refusal}"))
     }
 
@@ -86,7 +87,8 @@ impl Run {
 
     async fn restore(&self) -> Verdict {
         let past = self.model.past.range(self.model.earliest()..).map(|(moment, objects)| (Client::RestoreAt(*moment), *objects));
-        for (client, objects) in past.chain([(Client::Restore, self.model.visible)]) {
+        let points = self.model.points.iter().map(|(moment, objects)| (Client::RestorePoint(*moment), *objects));
+        for (client, objects) in past.chain(points).chain([(Client::Restore, self.model.visible)]) {
             let device = self.fleet.device(Side::Home, client);
             for object in objects.iter() {
                 for offset in [0, 7] {

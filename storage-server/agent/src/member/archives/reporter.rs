@@ -77,6 +77,8 @@ pub(super) enum Subject {
     ScrubOverdue(StorePointId),
     Access(ArchiveGuid, Option<Actor>, Option<u32>),
     Terms(CopyId),
+    // After the receipt, which has the points of an earlier moment.
+    RestorePoints(CopyId),
     Usage(CopyId),
     FormerCredentials(ArchiveGuid),
     EarlierRunsEnded(CopyId),
@@ -121,6 +123,7 @@ impl Reports {
             Report::Accessed { guid, ref summary } => Subject::Access(guid, summary.by, summary.credential),
             Report::TermsStored(Receipt { copy, .. }) | Report::TermsLost { copy } => Subject::Terms(copy),
             Report::Usage { copy, .. } => Subject::Usage(copy),
+            Report::RestorePoints { copy, .. } => Subject::RestorePoints(copy),
             Report::Mirror { copy, ref report } => match report {
                 mirror::Report::LinkStored { .. } | mirror::Report::LinkLost => Subject::Link(copy),
                 mirror::Report::Progress(_) => Subject::MirrorProgress(copy),
@@ -237,10 +240,14 @@ impl Reports {
     }
 }
 
-/// How much of a batch a report takes. Each credential can cause an event, and the events of a decision are limited.
+/// How much of a batch a report takes. Each credential can cause an event, and the events of a decision are limited in
+/// number and size.
 fn weight(report: &Report) -> usize {
     match report {
         Report::Client(ClientReport::FormerCredentials { credentials, .. }) => 1 + credentials.len(),
+        Report::RestorePoints { kept, .. } | Report::TermsStored(Receipt { restore_points: kept, .. }) => {
+            1 + kept.points.len() / 10
+        }
         _ => 1,
     }
 }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, convert::Infallible, future::pending, sync::Arc};
 
 use bursar_domain::{
-    ArchiveId, Cursor, Level, Timestamp,
+    ArchiveId, Cursor, Timestamp,
     archive::Report,
     repository::{CREDENTIALS_MAX, Credential, Receipt, Restriction, Terms},
 };
@@ -29,12 +29,6 @@ pub(super) async fn run(archives: Arc<Archives>, id: ArchiveId, issued: Cursor, 
     }
 }
 
-/// The ledger may be at a lower level than before its restore, and the level is known only after a heartbeat.
-async fn can_suspend(archives: &Archives) -> bool {
-    archives.level.wait_for(Level::SIXTH).await;
-    archives.level.get() >= Level::SEVENTH
-}
-
 /// Adds what the home knows of the credentials, and a restored ledger may lack.
 async fn correct_credentials(archives: &Archives, terms: &mut Terms) -> Result<(), JobError> {
     archives.stores.terms.load().await?;
@@ -47,7 +41,7 @@ async fn correct_credentials(archives: &Archives, terms: &mut Terms) -> Result<(
             warn!(copy = %terms.home.copy, "the restored ledger may lack revocations for a repository, refusing its credentials");
         }
         let may_be_revoked = |credential: &Credential| was_replaced && credential.issued.epoch != epoch;
-        if can_suspend(archives).await {
+        if archives.has_seventh_level().await {
             terms.lost.extend(&former.credentials);
             for credential in terms.credentials.iter_mut().filter(|credential| may_be_revoked(credential)) {
                 credential.restriction = Some(Restriction::Unconfirmed);
@@ -71,6 +65,14 @@ async fn was_replaced(archives: &Archives, terms: &Terms, former: &Terms) -> Res
 
 async fn attempt(archives: &Archives, mut terms: Terms, may_delete: bool) -> Result<Receipt, JobError> {
     correct_credentials(archives, &mut terms).await?;
+    if let Some(former) = archives.stores.terms.of_copy(terms.home.copy) {
+        terms.expiry.points_due_at = terms.expiry.points_due_at.max(former.expiry.points_due_at);
+    }
+    let ordered_horizon = terms.trash_horizon;
+    let terms = terms.by_own_clock(Timestamp(archives.clock.now_unix_ms()));
+    if terms.trash_horizon < ordered_horizon {
+        warn!(copy = %terms.home.copy, %ordered_horizon, "the delay of the trash has not ended by this server's clock, keeping the objects");
+    }
     // A revocation is in force from here on, whatever the state of the store point is.
     let terms = archives.stores.terms.store(terms).await?;
     let (copy, local) = (terms.home.copy, archives.stores.get(terms.home.store_point).ok_or("the store point was removed")?);
@@ -105,6 +107,7 @@ async fn attempt(archives: &Archives, mut terms: Terms, may_delete: bool) -> Res
         info!(%copy, objects, deleted_until = %terms.trash_horizon, "expired objects removed from the trash");
     }
     let last_deletion = local.store.usage(&terms).await?.last_deletion.unwrap_or(terms.trash_horizon);
+    let restore_points = local.store.restore_points(&terms).await?;
     local.store.note_usage(copy);
     let credentials = terms.credentials.iter().map(|credential| credential.id).collect();
     let restrictions = terms.credentials.iter().filter_map(|it| Some((it.id, it.restriction?))).collect();
@@ -118,5 +121,6 @@ async fn attempt(archives: &Archives, mut terms: Terms, may_delete: bool) -> Res
         restrictions,
         lost: terms.lost.clone(),
         loss: terms.loss,
+        restore_points,
     })
 }

@@ -6,9 +6,10 @@ use std::{collections::BTreeMap, convert::Infallible, time::Duration};
 
 use bursar_archives::ArchiveStore;
 use bursar_domain::{
-    Level,
     archive::{CopyId, Report},
+    repository::RestorePolicy,
 };
+use bursar_protocol::ArchiveRefusal;
 use tokio::time::{Instant, sleep_until};
 use tracing::debug;
 
@@ -42,21 +43,22 @@ pub(super) async fn run(archives: &Archives, store: &ArchiveStore) -> Infallible
         changing.retain(|_, repository| repository.has_changed || repository.next_report > now);
         for (copy, repository) in changing.iter_mut().filter(|(_, repository)| repository.next_report <= now) {
             // If this task is dropped, the comparison with the ledger notes all repositories again.
-            repository.has_changed = !report(archives, store, *copy).await;
+            let reported = report(archives, store, *copy).await;
+            repository.has_changed =
+                reported.inspect_err(|error| debug!(%copy, %error, "cannot measure a repository, retrying")).is_err();
             let interval = (repository.since.elapsed() / INTERVAL_FRACTION).clamp(INTERVAL_MIN, INTERVAL_MAX);
             repository.next_report = Instant::now() + interval;
         }
     }
 }
 
-/// Returns `false` if it must be repeated.
-async fn report(archives: &Archives, store: &ArchiveStore, copy: CopyId) -> bool {
-    let Some(terms) = archives.stores.terms.of_copy(copy) else { return true };
-    // A restored ledger can be at a lower level than the journal, and the level is known only after a heartbeat.
-    archives.level.wait_for(Level::SIXTH).await;
-    let reported = store.usage(&terms).await.map(|mut usage| {
-        usage.head = usage.head.filter(|_| archives.level.get() >= Level::SEVENTH);
-        archives.reports.queue(Report::Usage { copy, usage });
-    });
-    reported.inspect_err(|error| debug!(%copy, %error, "cannot measure a repository, retrying")).is_ok()
+async fn report(archives: &Archives, store: &ArchiveStore, copy: CopyId) -> Result<(), ArchiveRefusal> {
+    let Some(terms) = archives.stores.terms.of_copy(copy) else { return Ok(()) };
+    let is_seventh = archives.has_seventh_level().await;
+    let usage = store.usage(&terms).await?;
+    archives.reports.queue(Report::Usage { copy, usage: if is_seventh { usage } else { usage.at_sixth_level() } });
+    if is_seventh && terms.expiry.restore_policy != RestorePolicy::NONE {
+        archives.reports.queue(Report::RestorePoints { copy, terms: terms.issued, kept: store.restore_points(&terms).await? });
+    }
+    Ok(())
 }

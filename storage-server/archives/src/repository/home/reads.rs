@@ -7,9 +7,7 @@ use std::{collections::BTreeMap, io, ops::Range, time::Duration};
 
 use async_trait::async_trait;
 use bursar_domain::{archive::CopyId, repository::Access};
-use bursar_protocol::{
-    ArchiveRefusal, ArchiveRefusalCode as Code, ByteRange, DATA_BYTES_MAX, ObjectKey, ObjectKind, ObjectName, PAGE_OBJECTS_MAX,
-};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ByteRange, DATA_BYTES_MAX, ObjectKey, ObjectKind, ObjectName};
 use bytes::Bytes;
 use tokio::time::timeout;
 use tracing::warn;
@@ -17,11 +15,11 @@ use tracing::warn;
 use super::{Gate, Pass};
 use crate::{
     ArchiveStore,
-    object::{ObjectReader, with_other_sizes},
+    object::ObjectReader,
     repository::{Chunks, Contents, ENTRY_BYTES, Entry},
     service::{ChunkSize, Permit},
     state::{Object, Stored},
-    store::{LockedCopy, StoreError},
+    store::{LockedCopy, PackCheck, StoreError},
 };
 
 /// Longer listings need a permit. Those of locks are never longer, so they never wait.
@@ -45,13 +43,7 @@ impl Gate {
 
     pub(super) async fn list(&self, kind: ObjectKind) -> Result<Contents, ArchiveRefusal> {
         if kind == ObjectKind::Data {
-            match timeout(CHECK_TIMEOUT, self.notice_short_packs()).await {
-                Ok(checked) => checked?,
-                Err(_) => {
-                    warn!(copy = %self.copy, "cannot measure all packs in time for a listing, comparing only their names");
-                    self.store().compare_files(self.copy).await?;
-                }
-            }
+            self.check_packs().await?;
         }
         let list = async |entries_max| {
             let list = move |gate: &Self, copy: &mut LockedCopy<'_>, pass: Pass| {
@@ -75,29 +67,19 @@ impl Gate {
     }
 
     /// `restic check` compares the listing of packs with the index, and reads none. So their files are measured first, without the lock.
-    async fn notice_short_packs(&self) -> Result<(), ArchiveRefusal> {
+    async fn check_packs(&self) -> Result<(), ArchiveRefusal> {
+        let begin = |_: &Self, copy: &mut LockedCopy<'_>, pass: Pass| {
+            copy.notice_vanished();
+            Ok(PackCheck::of_packs_at(pass.at()))
+        };
+        let mut check = self.enter(begin).await?;
         let store = self.store();
-        let mut last = None;
-        loop {
-            let page = move |_: &Self, copy: &mut LockedCopy<'_>, pass: Pass| {
-                if last.is_none() {
-                    copy.notice_vanished();
-                }
-                let packs = copy.catalogue().after(last).filter(|it| it.kind() == ObjectKind::Data && it.is_visible(pass.at()));
-                Ok(Vec::from_iter(packs.take(PAGE_OBJECTS_MAX).map(|pack| (pack.file, pack.entry.size))))
-            };
-            let packs = self.enter(page).await?;
-            let Some((end, _)) = packs.last() else { return Ok(()) };
-            last = Some(*end);
-            let is_last_page = packs.len() < PAGE_OBJECTS_MAX;
-            let folder = store.folder_of(self.copy).await?;
-            let short = store.run(move |_| Ok(with_other_sizes(&*folder, &packs))).await?;
-            let names = short.into_iter().filter(|name| !store.is_damaged(self.copy, name));
-            store.find_damaged(self.copy, names.collect()).await?;
-            if is_last_page {
-                return Ok(());
-            }
+        if let Ok(checked) = timeout(CHECK_TIMEOUT, store.measure_packs(self.copy, &mut check)).await {
+            return checked;
         }
+        warn!(copy = %self.copy, "cannot measure all packs in time for a listing, continuing in the background");
+        store.measure_packs_later(self.copy, check);
+        store.compare_files(self.copy).await
     }
 
     /// `None` if there are more than `entries_max`.

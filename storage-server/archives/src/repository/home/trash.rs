@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, io, sync::Arc};
 use bursar_domain::{
     Timestamp,
     archive::CopyId,
-    repository::{Terms, Usage},
+    repository::{KeptPoints, Terms, Usage},
 };
 use bursar_protocol::{ArchiveRefusal, ObjectKind, ObjectName};
 
@@ -26,7 +26,7 @@ impl ArchiveStore {
         let terms = Arc::new(terms.clone());
         let locks =
             self.read_catalogue(copy, |catalogue| catalogue.of_kind(ObjectKind::Locks).map(Object::name).collect()).await?;
-        self.change_in_batches(&terms, locks, |copy, names| copy.remove(names)).await?;
+        self.change_in_batches(&terms, locks, |copy, _, names| copy.remove(names)).await?;
         let ordered = Arc::clone(&terms);
         let roll_back = move |copy: &mut LockedCopy<'_>| {
             copy.check_seal(ordered.fence)?;
@@ -38,7 +38,7 @@ impl ArchiveStore {
             Ok(renames_of_rollback(copy.catalogue(), to, copy.time_of_change(&ordered, now)))
         };
         let renames = self.in_copy(copy, roll_back).await?;
-        let rename = |copy: &mut LockedCopy<'_>, renames| {
+        let rename = |copy: &mut LockedCopy<'_>, _: &Terms, renames| {
             copy.rename(renames)?;
             crate::points::rollback_batch_committed();
             Ok(())
@@ -53,49 +53,62 @@ impl ArchiveStore {
         Ok(!self.expired(terms).await?.is_empty())
     }
 
-    /// Removes the objects that were deleted up to the horizon. Their delay has ended, or an operator has overridden it.
+    /// Removes the objects that were deleted up to the horizon, except those of restore points. Their delay has ended, or an operator
+    /// has overridden it.
     pub async fn expire_trash(&self, terms: &Terms) -> Result<usize, ArchiveRefusal> {
         self.check_remaining_twins(terms).await?;
         let expired = self.expired(terms).await?;
         let count = expired.len();
-        let horizon = terms.trash_horizon;
-        self.change_in_batches(terms, expired, move |copy, names| copy.expire(horizon, names)).await?;
+        self.change_in_batches(terms, expired, |copy, terms, names| copy.expire(terms, names)).await?;
         self.note_usage(terms.home.copy);
         Ok(count)
     }
 
     pub async fn usage(&self, terms: &Terms) -> Result<Usage, ArchiveRefusal> {
-        let accepted_until = terms.accepted_until;
-        self.in_copy(terms.home.copy, move |copy| {
-            Ok(Usage { head: copy.durable_head(), ..copy.catalogue().usage(accepted_until, copy.session.needed_quota) })
+        self.read_under(terms, |copy, terms| {
+            let usage = copy.catalogue().usage(&copy.state().expiry(terms), terms.accepted_until, copy.state().horizon());
+            Usage { head: copy.durable_head(), needed_quota: copy.session.needed_quota, ..usage }
         })
         .await
     }
 
+    #[doc(hidden)]
+    pub async fn restore_points(&self, terms: &Terms) -> Result<KeptPoints, ArchiveRefusal> {
+        self.read_under(terms, |copy, terms| copy.kept_points(terms)).await
+    }
+
     /// Verifies the objects that stay although another one with their key expires. That may be the last chance to repair them.
     async fn check_remaining_twins(&self, terms: &Terms) -> Result<(), ArchiveRefusal> {
-        let copy = terms.home.copy;
-        let horizon = terms.trash_horizon;
-        let find = move |catalogue: &Catalogue| {
-            let expired = catalogue.expired(horizon);
-            let twins = expired.flat_map(|object| catalogue.with_key(object.key()));
-            twins.filter(|twin| !twin.is_expired(horizon)).map(Object::name).collect()
+        let find = |copy: &LockedCopy<'_>, terms: &Terms| {
+            let catalogue = copy.catalogue();
+            let expiry = copy.expiry_for_collector(terms);
+            let twins = expiry.objects(catalogue).flat_map(|object| catalogue.with_key(object.key()));
+            twins.filter(|twin| !expiry.may_remove(*twin)).map(Object::name).collect()
         };
-        let twins = self.read_catalogue(copy, find).await?;
-        self.find_damaged(copy, twins).await?;
+        let twins = self.read_under(terms, find).await?;
+        self.find_damaged(terms.home.copy, twins).await?;
         Ok(())
     }
 
     /// An object stays while it can [repair](ArchiveStore::repair_locally) a damaged one that does not expire with it.
     async fn expired(&self, terms: &Terms) -> Result<Vec<ObjectName>, ArchiveRefusal> {
-        let horizon = terms.trash_horizon;
-        self.in_copy(terms.home.copy, move |copy| {
+        self.read_under(terms, |copy, terms| {
             let catalogue = copy.catalogue();
+            let expiry = copy.expiry_for_collector(terms);
             let damaged = copy.damaged_names().into_iter().filter_map(|name| catalogue.named(&name));
-            let needed: BTreeSet<_> = damaged.filter(|object| !object.is_expired(horizon)).map(Object::key).collect();
-            Ok(catalogue.expired(horizon).filter(|object| !needed.contains(&object.key())).map(Object::name).collect())
+            let needed: BTreeSet<_> = damaged.filter(|object| !expiry.may_remove(*object)).map(Object::key).collect();
+            expiry.objects(catalogue).filter(|object| !needed.contains(&object.key())).map(Object::name).collect()
         })
         .await
+    }
+
+    async fn read_under<T: Send + 'static>(
+        &self,
+        terms: &Terms,
+        read: impl FnOnce(&LockedCopy<'_>, &Terms) -> T + Send + 'static,
+    ) -> Result<T, ArchiveRefusal> {
+        let terms = terms.clone();
+        self.in_copy(terms.home.copy, move |copy| Ok(read(copy, &terms))).await
     }
 
     pub(super) fn batch_size(&self) -> usize {
@@ -106,14 +119,14 @@ impl ArchiveStore {
         &self,
         terms: &Terms,
         items: Vec<T>,
-        change: impl Fn(&mut LockedCopy<'_>, Vec<T>) -> io::Result<()> + Copy + Send + 'static,
+        change: impl Fn(&mut LockedCopy<'_>, &Terms, Vec<T>) -> io::Result<()> + Copy + Send + 'static,
     ) -> Result<(), ArchiveRefusal> {
-        let fence = terms.fence;
         for batch in items.chunks(self.batch_size()) {
             let batch = batch.to_vec();
+            let terms = terms.clone();
             self.in_copy(terms.home.copy, move |copy| {
-                copy.check_seal(fence)?;
-                Ok(change(copy, batch)?)
+                copy.check_seal(terms.fence)?;
+                Ok(change(copy, &terms, batch)?)
             })
             .await?;
         }

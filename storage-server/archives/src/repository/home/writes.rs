@@ -75,11 +75,12 @@ impl Gate {
         self.check_write(pass, key, Access::can_add)?;
         self.check_restriction(copy, pass, key)?;
         let objects_max = copy.state().objects_max();
+        let expiry = copy.state().expiry(&pass.terms);
         let admitted = copy.with_session(|session, catalogue| {
             let existing = catalogue.find(key, None).map(|object| object.file);
             let room = match existing {
                 Some(_) => Room::of_repetition(key.kind),
-                None => Room::of(catalogue, session, pass.terms.quota, objects_max, key.kind)?,
+                None => Room::of(catalogue, session, &expiry, pass.terms.quota, objects_max, key.kind)?,
             };
             session.needed_quota = room.needed_quota(size).or(session.needed_quota);
             room.check(size).map(|()| (room, existing))
@@ -167,6 +168,7 @@ impl Gate {
         let stored = existing.unwrap_or_else(|| copy.new_file(key, &pass.terms, self.now()));
         copy.commit_streamed(upload, stored.name(), pass.terms.fence)?;
         if key.kind == ObjectKind::Snapshots {
+            copy.mark_restore_point(stored, &pass.terms)?;
             // A backup reads none of the packs that it refers to.
             copy.notice_vanished();
         }

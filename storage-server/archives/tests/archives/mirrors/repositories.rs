@@ -5,6 +5,7 @@ mod journals;
 mod large;
 mod losses;
 mod released;
+mod restore_points;
 mod work;
 
 use std::os::unix::fs::MetadataExt;
@@ -72,6 +73,7 @@ fn terms(home: Location, access: Access) -> Terms {
         acceptance: None,
         loss: None,
         correction: None,
+        expiry: Default::default(),
         lost: Vec::new(),
     }
 }

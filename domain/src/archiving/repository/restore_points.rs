@@ -1,0 +1,221 @@
+//! Restore points: the states of a repository that outlast its trash. From feature level 7 on.
+//!
+//! The home marks the first snapshot of each week and month in its journal, and the mark reaches each copy with the objects. A copy
+//! keeps what was visible at a mark for as long as its own destination says. So a point ends only by age, and no request of a device affects it.
+//!
+//! ```text
+//! policy ──> terms ──> home keeps its points ──> report ──> a period ends ──> terms ──> home checks its clock, and ends it
+//! ```
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    archive::{self, Archive, DAY_MS},
+    cursor::Cursor,
+    decision::{Outcome, Reply},
+    destination,
+    draft::Draft,
+    nouns::{ArchiveId, DestinationId},
+    rejection::{Rejection, check_count, check_range},
+    state::State,
+    time::Timestamp,
+};
+
+use super::{Event, Repository, Safeguards, deletion, emit, find, lock, terms};
+
+const WEEK_MS: u64 = 7 * DAY_MS;
+/// The longest month, so that no point ends before its calendar date.
+const MONTH_MS: u64 = 31 * DAY_MS;
+const WEEKS_MAX: u16 = 104;
+const MONTHS_MAX: u16 = 120;
+/// The most points that a server reports. Only a held trash can keep more than the longest policy.
+pub const RESTORE_POINTS_MAX: usize = 500;
+/// After this time, a home that has kept a point by its own clock is asked again.
+const RETRY_MS: u64 = DAY_MS;
+
+/// How long a destination keeps the restore points of each kind. 0 keeps none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RestorePolicy {
+    pub weeks: u16,
+    pub months: u16,
+}
+
+/// The state of a repository after the first snapshot of a week, of a month, or of both. Weeks begin on Monday, in UTC.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RestorePoint {
+    /// The arrival of that snapshot, by the clock of the home.
+    pub at: Timestamp,
+    pub is_weekly: bool,
+    pub is_monthly: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct KeptPoint {
+    pub point: RestorePoint,
+    pub snapshots: u64,
+}
+
+/// The restore points of one copy.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct KeptPoints {
+    /// The oldest first.
+    pub points: Vec<KeptPoint>,
+    /// Of the objects that have left the trash, and stay for these points.
+    pub bytes: u64,
+}
+
+/// What the ledger knows of the restore points of a repository.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RestorePoints {
+    /// As the home has last reported them.
+    pub kept: KeptPoints,
+    /// The last time at which the leader has found points whose period was over.
+    pub due_at: Timestamp,
+    /// Whether the home has yet to report which of those it has ended.
+    pub are_ending: bool,
+}
+
+impl RestorePolicy {
+    pub const NONE: Self = Self { weeks: 0, months: 0 };
+    /// That of a new destination.
+    pub const INITIAL: Self = Self { weeks: 8, months: 6 };
+
+    pub fn of(state: &State, destination: DestinationId) -> Self {
+        Safeguards::of(state, destination).restore_policy
+    }
+
+    /// `None` if the policy keeps no point of that kind.
+    pub fn end_of(self, point: RestorePoint) -> Option<Timestamp> {
+        let weekly_ms = if point.is_weekly { u64::from(self.weeks) * WEEK_MS } else { 0 };
+        let monthly_ms = if point.is_monthly { u64::from(self.months) * MONTH_MS } else { 0 };
+        let period_ms = weekly_ms.max(monthly_ms);
+        (period_ms > 0).then(|| point.at.plus_ms(period_ms))
+    }
+
+    /// Whether the period of a point lasts beyond a time.
+    pub fn keeps(self, point: RestorePoint, time: Timestamp) -> bool {
+        self.end_of(point) > Some(time)
+    }
+
+    fn check(self) -> Result<(), Rejection> {
+        check_range("weeks", self.weeks.into(), 0, WEEKS_MAX.into())?;
+        check_range("months", self.months.into(), 0, MONTHS_MAX.into())
+    }
+}
+
+/// For instance `8w,6m`.
+impl fmt::Display for RestorePolicy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            Self::NONE => f.write_str("none"),
+            Self { weeks, months: 0 } => write!(f, "{weeks}w"),
+            Self { weeks: 0, months } => write!(f, "{months}m"),
+            Self { weeks, months } => write!(f, "{weeks}w,{months}m"),
+        }
+    }
+}
+
+impl RestorePoint {
+    /// The point for a snapshot that arrives `at` a time. `None` if its week and its month have one.
+    pub fn of_snapshot(at: Timestamp, existing: &[Self]) -> Option<Self> {
+        let is_weekly = !existing.iter().any(|other| other.is_weekly && other.at.week() == at.week());
+        let is_monthly = !existing.iter().any(|other| other.is_monthly && other.at.month() == at.month());
+        (is_weekly || is_monthly).then_some(Self { at, is_weekly, is_monthly })
+    }
+}
+
+impl KeptPoints {
+    pub(crate) fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+impl RestorePoints {
+    pub(super) const NONE: Self =
+        Self { kept: KeptPoints { points: Vec::new(), bytes: 0 }, due_at: Timestamp(0), are_ending: false };
+
+    pub(super) fn is_default(&self) -> bool {
+        *self == Self::NONE
+    }
+
+    /// The time in the terms. See [`ExpiryRules::points_due_at`](super::ExpiryRules::points_due_at).
+    pub(super) const fn ordered_end(&self) -> Timestamp {
+        if self.are_ending { self.due_at } else { Timestamp(0) }
+    }
+}
+
+/// The points of an archive that can be restored, the oldest first.
+pub fn restorable_points(state: &State, archive: &Archive) -> Vec<KeptPoint> {
+    let Some(repository) = &archive.repository else { return Vec::new() };
+    let policy = RestorePolicy::of(state, archive.destination);
+    let known = &repository.restore_points;
+    known.kept.points.iter().filter(|kept| policy.keeps(kept.point, known.ordered_end())).copied().collect()
+}
+
+/// The points that an archive may still have on its disk, with those that its home has been told to end.
+pub(crate) fn remaining_points(state: &State, archive: &Archive) -> Vec<RestorePoint> {
+    let policy = RestorePolicy::of(state, archive.destination);
+    let kept = archive.repository.iter().flat_map(|repository| &repository.restore_points.kept.points);
+    kept.map(|kept| kept.point).filter(|point| policy.end_of(*point).is_some()).collect()
+}
+
+/// The points of an archive that another policy would end at once.
+pub fn points_ended_by(state: &State, archive: &Archive, policy: RestorePolicy, now: Timestamp) -> Vec<RestorePoint> {
+    let present = RestorePolicy::of(state, archive.destination);
+    let mut points = remaining_points(state, archive);
+    points.retain(|point| present.keeps(*point, now) && !policy.keeps(*point, now));
+    points
+}
+
+/// Whether the leader must tell the home to end points.
+pub(super) fn are_due(state: &State, archive: &Archive, repository: &Repository, now: Timestamp) -> bool {
+    let policy = RestorePolicy::of(state, archive.destination);
+    let known = &repository.restore_points;
+    // The clocks of the authority can have been ahead.
+    let may_repeat = now.0.abs_diff(known.due_at.0) >= RETRY_MS;
+    let mut ends = known.kept.points.iter().filter_map(|kept| policy.end_of(kept.point));
+    ends.any(|end| end <= now && (end > known.due_at || may_repeat)) && terms::can_order(state, archive, repository)
+}
+
+/// Ignores a report that the home has made under other terms than the latest. Their receipt has the points, too.
+pub(crate) fn record_restore_points(draft: &mut Draft<'_>, id: ArchiveId, terms: Cursor, kept: &KeptPoints) {
+    let Some((_, repository)) = find(draft.state(), id) else { return };
+    let is_current = repository.terms.as_ref().is_some_and(|latest| latest.issued == terms);
+    let is_valid = check_count("points", kept.points.len(), RESTORE_POINTS_MAX as u32).is_ok();
+    if is_current && is_valid && repository.restore_points.kept != *kept {
+        emit(draft, id, Event::RestorePointsReported { kept: kept.clone() });
+    }
+}
+
+/// The new policy also applies to the points that exist. The leader's review issues the terms.
+pub(crate) fn set_restore_policy(draft: &mut Draft<'_>, id: DestinationId, policy: RestorePolicy) -> Outcome {
+    let now = draft.now();
+    let state = draft.state();
+    let former = destination::existing(state, id)?.safeguards.restore_policy;
+    policy.check()?;
+    if policy == former {
+        return Ok(Reply::unchanged(id));
+    }
+    let is_shorter = policy.weeks < former.weeks || policy.months < former.months;
+    if is_shorter {
+        lock::check_unlocked(state, id, now)?;
+    }
+    let ends_early = |archive: &Archive| {
+        remaining_points(state, archive)
+            .into_iter()
+            .any(|point| former.keeps(point, now) && policy.end_of(point) < former.end_of(point))
+    };
+    let is_early = is_shorter && archive::repositories(state).filter(|archive| archive.destination == id).any(ends_early);
+    draft.emit(destination::Event::RestorePolicySet { destination: id, policy }.into());
+    if is_early {
+        deletion::raise_alert(draft, id, &format!("its restore points were shortened from {former} to {policy}"));
+    }
+    Ok(Reply::changed(id))
+}

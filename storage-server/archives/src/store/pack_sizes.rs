@@ -1,0 +1,58 @@
+//! Compares the sizes of a repository's packs with their records, without the lock of the copy. A short pack is verified, and is then
+//! damage. A check that takes too long for the listing that began it continues in the background.
+
+use bursar_domain::{Timestamp, archive::CopyId};
+use bursar_protocol::{ArchiveRefusal, ObjectKind, PAGE_OBJECTS_MAX};
+use tracing::warn;
+
+use super::{ArchiveStore, LockedCopy};
+use crate::{object::with_other_sizes, state::Stored};
+
+/// How far a check has come.
+#[derive(Clone, Copy)]
+pub(crate) struct PackCheck {
+    /// See [`Object::is_visible`](crate::state::Object::is_visible).
+    at: Option<Timestamp>,
+    last: Option<Stored>,
+}
+
+impl PackCheck {
+    pub(crate) const fn of_packs_at(at: Option<Timestamp>) -> Self {
+        Self { at, last: None }
+    }
+}
+
+impl ArchiveStore {
+    /// It can be cancelled, and then continued with the same `check`.
+    pub(crate) async fn measure_packs(&self, copy: CopyId, check: &mut PackCheck) -> Result<(), ArchiveRefusal> {
+        loop {
+            let PackCheck { at, last } = *check;
+            let page = move |copy: &mut LockedCopy<'_>| {
+                let packs = copy.catalogue().after(last).filter(|it| it.kind() == ObjectKind::Data && it.is_visible(at));
+                Ok(Vec::from_iter(packs.take(PAGE_OBJECTS_MAX).map(|pack| (pack.file, pack.entry.size))))
+            };
+            let packs = self.in_copy(copy, page).await?;
+            let Some(&(end, _)) = packs.last() else { return Ok(()) };
+            let is_last_page = packs.len() < PAGE_OBJECTS_MAX;
+            let folder = self.folder_of(copy).await?;
+            let short = self.run(move |_| Ok(with_other_sizes(&*folder, &packs))).await?;
+            self.find_damaged(copy, short.into_iter().filter(|name| !self.is_damaged(copy, name)).collect()).await?;
+            if is_last_page {
+                return Ok(());
+            }
+            check.last = Some(end);
+        }
+    }
+
+    pub(crate) fn measure_packs_later(&self, copy: CopyId, check: PackCheck) {
+        self.account(|accounts| _ = accounts.unmeasured.entry(copy).or_insert(check));
+    }
+
+    pub(crate) async fn measure_remaining_packs(&self) {
+        while let Some((copy, mut check)) = self.account(|accounts| accounts.unmeasured.pop_first()) {
+            if let Err(error) = self.measure_packs(copy, &mut check).await {
+                warn!(%copy, %error, "cannot measure the packs of a repository, leaving them to the scrub");
+            }
+        }
+    }
+}

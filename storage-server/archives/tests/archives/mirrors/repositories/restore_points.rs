@@ -1,0 +1,143 @@
+//! Restore points over months: what they cost, and how they reach a mirror with another policy.
+
+use std::collections::VecDeque;
+
+use bursar_domain::{
+    archive::DAY_MS,
+    repository::{ExpiryRules, RestorePolicy},
+};
+
+use super::{journals::*, *};
+
+const PACK_BYTES: usize = 10_000;
+const DAY: Duration = Duration::from_millis(DAY_MS);
+
+/// Gives a copy the terms of today, with a trash of 30 days, and lets it expire what they allow.
+async fn expire(server: &Server, location: Location, restore_policy: RestorePolicy) -> Terms {
+    let now = server.clock.now();
+    let access = if location == HOME { Access::Backup } else { Access::Restore };
+    let expiry = ExpiryRules { restore_policy, points_due_at: now, new_expiry: None };
+    let today = Terms { trash_horizon: Timestamp(now.0 - 30 * DAY_MS), expiry, ..terms(location, access) };
+    server.terms.store(today.clone()).await.unwrap();
+    server.disk.store.expire_trash(&today).await.unwrap();
+    today
+}
+
+async fn points_of(server: &Server, terms: &Terms) -> Vec<Timestamp> {
+    server.disk.store.restore_points(terms).await.unwrap().points.iter().map(|kept| kept.point.at).collect()
+}
+
+/// A backup that a device deletes. Returns 40 days later, with the objects of its restore point.
+async fn deleted_backup(sites: &Sites) -> Vec<ObjectKey> {
+    let mut backup = Vec::new();
+    for kind in [Data, Index, Snapshots] {
+        backup.push(put(&sites.source, kind, kind.name(), 100).await);
+    }
+    let later = put(&sites.source, Data, "after-the-point", 100).await;
+    mirror(sites).await;
+    for key in backup.iter().chain([&later]) {
+        delete(&sites.source, *key).await;
+    }
+    mirror(sites).await;
+    tokio::time::advance(40 * DAY).await;
+    backup
+}
+
+/// Reads all objects of the only point of a copy.
+async fn read_point(server: &Server, terms: &Terms) -> Vec<ObjectKey> {
+    let [at] = points_of(server, terms).await[..] else { panic!("expected one restore point") };
+    let credentials = super::terms(terms.home, Access::RestoreAt(at)).credentials;
+    server.terms.store(Terms { credentials, ..terms.clone() }).await.unwrap();
+    let keys = Vec::from_iter(listed(server).await);
+    for key in &keys {
+        execute(server, RepositoryOperation::Get { key: *key, range: bursar_protocol::ByteRange::ALL }, None).await.unwrap();
+    }
+    server.terms.store(terms.clone()).await.unwrap();
+    keys
+}
+
+#[tokio::test(start_paused = true)]
+async fn mirror_keeps_a_point_that_its_source_has_ended() {
+    let sites = with_journals().await;
+    let backup = deleted_backup(&sites).await;
+    expire(&sites.source, HOME, RestorePolicy::NONE).await;
+    put(&sites.source, Data, "next", 100).await;
+    mirror(&sites).await;
+
+    let terms = expire(&sites.mirror, MIRROR, RestorePolicy::INITIAL).await;
+
+    assert_eq!(objects(&sites.source).len(), 1);
+    assert_eq!(objects(&sites.mirror).len(), 4);
+    assert_eq!(read_point(&sites.mirror, &terms).await, backup);
+}
+
+#[tokio::test(start_paused = true)]
+async fn mirror_fetches_an_old_point_once_it_keeps_points() {
+    let sites = with_journals().await;
+    let backup = deleted_backup(&sites).await;
+    expire(&sites.source, HOME, RestorePolicy::INITIAL).await;
+    expire(&sites.mirror, MIRROR, RestorePolicy::NONE).await;
+    put(&sites.source, Data, "next", 100).await;
+    mirror(&sites).await;
+    assert_eq!(objects(&sites.mirror).len(), 1);
+
+    let terms = expire(&sites.mirror, MIRROR, RestorePolicy::INITIAL).await;
+    assert_eq!(points_of(&sites.mirror, &terms).await, []);
+    put(&sites.source, Data, "last", 100).await;
+    mirror(&sites).await;
+
+    assert_eq!(read_point(&sites.mirror, &terms).await, backup);
+}
+
+/// Makes daily backups that replace `changed` of `packs`, each followed by the deletions of `forget --keep-daily 7 --prune`. The data
+/// changes in turn, which is the worst case. Returns the most space that the copy has taken, in percent of one backup.
+async fn space_over_a_year(packs: usize, changed: usize) -> u64 {
+    let sites = with_journals().await;
+    let home = &sites.source;
+    let mut current = VecDeque::new();
+    // For each snapshot, the objects that no later one needs.
+    let mut obsolete = VecDeque::new();
+    let mut previous = Vec::new();
+    let mut most_bytes = 0;
+    for day in 0..365 {
+        let terms = expire(home, HOME, RestorePolicy::INITIAL).await;
+        previous.extend(current.drain(..changed.min(current.len())));
+        obsolete.push_back(std::mem::take(&mut previous));
+        while current.len() < packs {
+            current.push_back(put(home, Data, &format!("pack-{day}-{}", current.len()), PACK_BYTES).await);
+        }
+        previous.push(put(home, Snapshots, &format!("snapshot-{day}"), 20).await);
+        if obsolete.len() > 6 {
+            for key in obsolete.pop_front().into_iter().flatten() {
+                delete(home, key).await;
+            }
+        }
+        let usage = home.disk.store.usage(&terms).await.unwrap();
+        let kept = home.disk.store.restore_points(&terms).await.unwrap();
+        assert_eq!(usage.mass_deletion, None, "day {day}");
+        assert!(kept.points.len() <= 15, "day {day}: {kept:?}");
+        most_bytes = most_bytes.max(usage.bytes + usage.trash_bytes + kept.bytes);
+        if day == 364 {
+            println!(
+                "{changed} of {packs} packs a day: {} used, {} in the trash, {} in points",
+                usage.bytes, usage.trash_bytes, kept.bytes
+            );
+        }
+        tokio::time::advance(DAY).await;
+    }
+    let percent = most_bytes * 100 / (packs * PACK_BYTES) as u64;
+    println!("at most {percent} % of one backup");
+    percent
+}
+
+/// No more than a repository of seven snapshots, and all changes of six months.
+#[tokio::test(start_paused = true)]
+async fn year_with_one_percent_a_day_stays_bounded() {
+    assert!(space_over_a_year(100, 1).await <= 106 + 187);
+}
+
+/// No more than a repository of seven snapshots, all changes of eight weeks, and such a repository for each of five earlier months.
+#[tokio::test(start_paused = true)]
+async fn year_with_twenty_percent_a_day_stays_bounded() {
+    assert!(space_over_a_year(5, 1).await <= 220 + 20 * 57 + 5 * 221);
+}
