@@ -236,14 +236,19 @@ async fn lock_refuses_each_command_that_deletes() {
     laptop.restic("laptop", "forget latest --prune");
     laptop.until_alert("mass_deletion").await;
     let alert = alerts(&laptop.vault.fleet, Some("kind=mass_deletion")).await.remove(0);
-    assert!(alert.text.contains("the deletions began at 20"), "{}", alert.text);
+    let (_, before) = alert.text.trim_end_matches(')').split_once("the deletions began after ").expect("a time");
+    let preview = laptop.refusal(&format!("archive rollback laptop --to {before}"));
+    assert!(preview.contains("brings back 1 snapshot"), "{preview}");
     let prompt = laptop.refusal("archive empty-trash laptop");
     assert!(
         prompt.contains("is held after a mass deletion") && prompt.contains("keeps 0 snapshots and 1 restore point"),
         "{prompt}"
     );
     let prompt = laptop.refusal("destination restic vault --restore-points none");
-    assert!(prompt.contains("This ends 1 restore point in 1 archive"), "{prompt}");
+    assert!(prompt.contains("1 restore point in 1 archive would end earlier, 1 at once"), "{prompt}");
+
+    let preview = laptop.shell.output_of("bursar destination restic vault --trash 90d --trash-lock on --dry-run");
+    assert!(preview.contains("Turning the lock off takes 90 d"), "{preview}");
 
     laptop.shell.output_of("bursar destination restic vault --restore-points 9w,6m --trash-lock on");
     // As an older client sends it.

@@ -16,7 +16,7 @@ use bursar_wire::{
     destinations::{self, CreateDestination, EditDestination},
     page::{Page, Warning},
     query::{ListQuery, ReadQuery},
-    repositories::{ResticSettings, SetResticSettings, normalized_pem},
+    repositories::{ResticSettings, SetResticSettings, TrashLock, normalized_pem},
 };
 use serde::Serialize;
 use utoipa_axum::{router::OpenApiRouter, routes};
@@ -214,7 +214,12 @@ async fn set_restic_settings(State(service): State<Service>, Id(id): Id, mutatio
     let show = |state: &Arc<_>| restic_settings(&View::current(Arc::clone(state), &service), destination);
     let new_ca = mutation.body.ca_certificate.as_deref().map(normalized_pem);
     let address = mutation.body.address.as_deref().and_then(|address| text::Address::of_url(address.trim()));
+    let trash_seconds = mutation.body.trash_seconds;
     let mut result = service.submit_or_dry_run(mutation.call, mutation.body.command(destination)?).await?;
+    result.warn(|_, state| {
+        let before = state.destinations().get(destination)?;
+        (before.safeguards.lock.holds() && trash_seconds > before.restic.trash_seconds).then(|| TrashLock::warning(trash_seconds))
+    });
     result.warn(|actor, state| own_ca_warning(actor, state, destination, &address?, &new_ca?));
     service.respond_with(result, |state| Ok(response::updated(state, show(state)?)))
 }

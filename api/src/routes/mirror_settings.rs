@@ -85,7 +85,10 @@ fn warnings(state: &domain::State, id: DestinationId, settings: Option<Settings>
     let [former, target] = [Settings::of(state, id), settings].map(|settings| settings.map(|settings| settings.target));
     let expiry = former.filter(|_| former != target).map(|former| {
         let days = counted(Policy::of(state, former).expired_days.into(), "day");
-        let detail = format!("The mirrors in {} expire, and are deleted after {days}.", NamedObject::of(state, former.into()));
+        let detail = format!(
+            "The mirrors in {} expire, and are deleted after {days} at the earliest.",
+            NamedObject::of(state, former.into())
+        );
         Warning { code: "mirrors_expire".to_owned(), detail }
     });
     let site = |id| state.destinations().get(id).map(|row| row.site);

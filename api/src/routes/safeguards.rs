@@ -1,14 +1,13 @@
 //! What a destination sets so that neither a device nor one account can destroy its repositories.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use axum::extract::State;
 use bursar_domain::{
-    self as domain, DestinationId, archive,
+    self as domain, DestinationId,
     repository::{self, DestinationSettings},
 };
 use bursar_wire::{
-    durations,
     page::Warning,
     query::ReadQuery,
     repositories::{DATA_LOST, RestorePolicy, SetRestorePolicy, SetTrashLock, TrashLock},
@@ -43,7 +42,7 @@ async fn read_policy(Id(id): Id, read_request: ReadRequest<ReadQuery>) -> Handle
 
 /// Set how long a destination keeps restore points.
 ///
-/// Shorter periods also end the points that exist, and a dry run counts them in a warning with the code `data_lost`. They are refused
+/// Shorter periods also apply to the points that exist, and a dry run counts those in a warning with the code `data_lost`. They are refused
 /// with `trash_locked` while the lock holds. Requires feature level 7.
 #[utoipa::path(put, path = "/api/v1/destinations/{id}/restore-points", tag = "destinations", operation_id = "set_restore_policy",
     params(("id" = u64, Path)), request_body = SetRestorePolicy,
@@ -54,29 +53,32 @@ async fn set_policy(State(service): State<Service>, Id(id): Id, mutation: Mutati
     let destination = DestinationId(id);
     let new = repository::RestorePolicy { weeks: mutation.body.weeks, months: mutation.body.months };
     let mut result = service.submit_or_dry_run(mutation.call, mutation.body.command(destination)).await?;
-    result.warn(|_, state| ended_points(state, destination, new, service.now()));
+    result.warn(|_, state| shortened_points(state, destination, new, service.now()));
     let show = |state: &Arc<_>| policy(&View::current(Arc::clone(state), &service), destination);
     service.respond_with(result, |state| Ok(response::updated(state, show(state)?)))
 }
 
-fn ended_points(
+fn shortened_points(
     state: &domain::State,
     destination: DestinationId,
     policy: repository::RestorePolicy,
     now: domain::Timestamp,
 ) -> Option<Warning> {
-    let mut points = Vec::new();
-    let mut repositories = 0;
-    for archive in archive::repositories(state).filter(|archive| archive.destination == destination) {
-        let ended = repository::points_ended_by(state, archive, policy, now);
-        repositories += u64::from(!ended.is_empty());
-        points.extend(ended);
+    let mut archives = BTreeSet::new();
+    let mut shortened = 0;
+    let mut ended = 0;
+    for (archive, point) in repository::points_shortened_by(state, destination, policy, now) {
+        archives.insert(archive);
+        shortened += 1;
+        ended += u64::from(!policy.keeps(point, now));
     }
-    let newest = points.iter().map(|point| point.at).max()?;
+    if archives.is_empty() {
+        return None;
+    }
     let detail = format!(
-        "This ends {} in {}, the newest of {newest}. The snapshots that only they keep can no longer be restored.",
-        counted(points.len() as u64, "restore point"),
-        counted(repositories, "archive"),
+        "With {policy}, {} in {} would end earlier, {ended} at once. Afterwards, their forgotten snapshots cannot be restored.",
+        counted(shortened, "restore point"),
+        counted(archives.len() as u64, "archive"),
     );
     Some(Warning { code: DATA_LOST.to_owned(), detail })
 }
@@ -103,18 +105,9 @@ async fn set_lock(State(service): State<Service>, Id(id): Id, mutation: Mutation
     let destination = DestinationId(id);
     let is_on = mutation.body.locked;
     let mut result = service.submit_or_dry_run(mutation.call, mutation.body.command(destination)).await?;
-    result.warn(|_, state| is_on.then(|| lock_warning(state, destination)));
+    result.warn(|_, state| is_on.then(|| TrashLock::warning(DestinationSettings::of(state, destination).trash_seconds)));
     let show = |state: &Arc<_>| lock(&View::current(Arc::clone(state), &service), destination);
     service.respond_with(result, |state| Ok(response::updated(state, show(state)?)))
-}
-
-fn lock_warning(state: &domain::State, destination: DestinationId) -> Warning {
-    let delay = durations::display(DestinationSettings::of(state, destination).trash_seconds.into());
-    let detail = format!(
-        "Turning the lock off again takes {delay}, the delay of the trash. Until then, only moves or more disks relieve a full disk. \
-         The destination of the mirrors has its own lock."
-    );
-    Warning { code: "trash_locked".to_owned(), detail }
 }
 
 fn policy(view: &View, id: DestinationId) -> Result<Representation, Failure> {

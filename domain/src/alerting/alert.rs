@@ -39,10 +39,10 @@ pub use flapping::{CALM_MS, FLAPPING_FIRINGS, Series};
 pub use mute::{MUTE_SECONDS_MAX, Mute};
 pub use reason::Reason;
 pub(crate) use update::{
-    ARCHIVE_KINDS, archive_changed, archives_changed, authority_changed, backups_changed, certificates_changed, channel_changed,
-    device_group_changed, growth_changed, identity_provider_changed, is_firing, lockouts_changed, mirrors_changed, nodes_changed,
-    object_limit_changed, raise_incident, repository_changed, server_changed, server_changed_in, space_changed,
-    store_point_changed, trash_lock_changed, unknown_copies_changed, upgrade_changed,
+    ARCHIVE_KINDS, add_to_incident, archive_changed, archives_changed, authority_changed, backups_changed, certificates_changed,
+    channel_changed, device_group_changed, growth_changed, identity_provider_changed, is_firing, lockouts_changed,
+    mirrors_changed, nodes_changed, object_limit_changed, raise_incident, repository_changed, server_changed, server_changed_in,
+    space_changed, store_point_changed, trash_lock_changed, unknown_copies_changed, upgrade_changed,
 };
 
 /// The maximum number of alerts in one command.

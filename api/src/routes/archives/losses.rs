@@ -41,20 +41,20 @@ pub(super) fn of_purge(state: &State, id: ArchiveId, records: &[Record]) -> Vec<
 
 fn mirror_warning(state: &State, mirror: &Archive, records: &[Record]) -> Warning {
     let destination = NamedObject::of(state, mirror.destination.into());
+    let policy = repository::RestorePolicy::of(state, mirror.destination);
+    let last_point = repository::restorable_points(state, mirror).iter().filter_map(|kept| policy.end_of(kept.point)).max();
     let kept_until = records.iter().find_map(|record| match record.event {
         Event::Archive(archive::Event::Mirror { archive, event: mirror::Event::SourceDeleted { until } })
             if archive == mirror.id =>
         {
-            Some(until)
+            last_point.max(Some(until))
         }
         _ => None,
     });
     match kept_until {
         Some(until) => warning(
             "mirror_kept",
-            format!(
-                "Its mirror in {destination} obeys that destination. It stays until {until}, and while it has restore points."
-            ),
+            format!("Its mirror in {destination} keeps the backups by the periods of that destination. It stays until {until}."),
         ),
         None => warning(
             "mirror_deleted",
@@ -68,7 +68,7 @@ pub(super) fn of_held_trash(state: &State, id: ArchiveId) -> Option<Warning> {
     let began = repository.usage.deletions_began.map(|began| format!(" that began at {began}")).unwrap_or_default();
     let detail = format!(
         "The trash is held after a mass deletion{began}. It can have the only intact backups, also of the snapshots that are still \
-         listed. Run `restic check` first, or roll back."
+         listed. Continue only if `restic check` passes, and no wanted snapshot is missing."
     );
     Some(warning("trash_held", detail))
 }
@@ -77,12 +77,14 @@ pub(super) fn of_held_trash(state: &State, id: ArchiveId) -> Option<Warning> {
 pub(super) fn of_trash(state: &State, id: ArchiveId) -> Option<Warning> {
     let (archive, repository) = repository::find(state, id).filter(|(_, repository)| repository.usage.trash_bytes > 0)?;
     let lost =
-        repository.usage.trash_snapshots.map_or_else(String::new, |count| format!(", including {}", counted(count, "snapshot")));
+        repository.usage.trash_snapshots.map_or_else(String::new, |count| format!(", among them {}", counted(count, "snapshot")));
     let snapshots = counted(repository.usage.snapshots, "snapshot");
     let points = counted(repository::restorable_points(state, archive).len() as u64, "restore point");
     Some(warning(
         DATA_LOST,
-        format!("Without the trash, what only it has cannot be restored{lost}. The repository keeps {snapshots} and {points}."),
+        format!(
+            "When the trash is removed, its objects can no longer be restored{lost}. The repository keeps {snapshots} and {points}."
+        ),
     ))
 }
 

@@ -630,7 +630,8 @@ catalogue! {
         cause: "Within one day, a device or a rollback has deleted the snapshots of most days, nearly all data, or the last key.",
         effects: "The deleted objects are in the trash, and neither that nor a restore point expires until an operator decides.",
         remedy: &[
-            Step::manual("If the device may be compromised, return the repository to a time before the deletions began, or to a restore point.")
+            Step::manual("If the device may be compromised, run `bursar device revoke-secret`. Then return the repository to the time \
+                          after which the deletions began, or to a restore point. Until the next step, issue only credentials that restore.")
                 .with("bursar archive rollback ARCHIVE --to TIME"),
             Step::checked(Check::Ended, "If `restic check` passes and no wanted snapshot is missing, accept the deletions.").with("bursar archive accept-deletions ARCHIVE"),
         ],
@@ -797,7 +798,7 @@ catalogue! {
         cause: "A user has emptied a trash, has purged a repository before its time, or has shortened the trash or the restore points.",
         effects: "Backups cannot be restored from this destination for as long as it has promised. Their other copy may still have them.",
         remedy: &[
-            Step::manual("Check in the journal who did it, and whether there were further deletions.").with("bursar event list"),
+            Step::manual("Check in the events who did it, and whether there were further deletions.").with("bursar event list"),
             Step::manual("If it was not intended, revoke the tokens of that account. Then lock the trash, also in the destination of the mirrors.")
                 .with("bursar destination restic DESTINATION --trash-lock on"),
         ],
@@ -810,7 +811,7 @@ catalogue! {
         cause: "A user has turned the lock of a destination off. It holds until the delay of the trash has passed.",
         effects: "Afterwards, one account can delete the backups of the destination at once.",
         remedy: &[
-            Step::manual("Check in the journal who did it.").with("bursar event list"),
+            Step::manual("Check in the events who did it.").with("bursar event list"),
             Step::checked(Check::Ended, "If it was not intended, revoke the tokens of that account, and turn the lock on again.")
                 .with("bursar destination restic DESTINATION --trash-lock on"),
         ],

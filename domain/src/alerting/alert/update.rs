@@ -159,6 +159,21 @@ pub(crate) fn raise_incident(draft: &mut Draft<'_>, kind: Kind, subject: ObjectR
     draft.emit(Event::Raised { alerts: vec![raised] }.into());
 }
 
+/// Like [`raise_incident`], but a firing alert keeps its earlier details, so that a small occurrence does not hide a serious one.
+pub(crate) fn add_to_incident(draft: &mut Draft<'_>, kind: Kind, subject: ObjectRef, reason: Reason, detail: &str) {
+    const BYTES_MAX: usize = 500;
+    const MORE: &str = "; and more";
+    let state = draft.state();
+    let firing = state.alerts().find(&(kind, subject)).filter(|alert| alert.is_firing());
+    let earlier = firing.and_then(|alert| alert.text.strip_prefix(&format!("{}: ", text(state, kind, subject))));
+    let details = match earlier {
+        None => detail.to_owned(),
+        Some(earlier) if earlier.len() < BYTES_MAX => format!("{earlier}; {detail}"),
+        Some(earlier) => format!("{}{MORE}", earlier.trim_end_matches(MORE)),
+    };
+    raise_incident(draft, kind, subject, reason, &details);
+}
+
 /// A machine that was removed or replaced no longer counts as failed.
 fn current_upgrade_changed(draft: &mut Draft<'_>) {
     if let Some(upgrade) = upgrade::current(draft.state()).map(|upgrade| upgrade.id) {

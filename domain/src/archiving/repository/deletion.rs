@@ -97,7 +97,7 @@ pub(super) fn device_name(state: &State, archive: &Archive) -> String {
 
 pub(super) fn raise_alert(draft: &mut Draft<'_>, destination: DestinationId, detail: &str) {
     if draft.state().level() >= Level::SEVENTH && draft.state().destinations().get(destination).is_some() {
-        alert::raise_incident(draft, Kind::EarlyDeletion, destination.into(), Reason::Overridden, detail);
+        alert::add_to_incident(draft, Kind::EarlyDeletion, destination.into(), Reason::Overridden, detail);
     }
 }
 

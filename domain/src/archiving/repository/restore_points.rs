@@ -166,12 +166,17 @@ pub(crate) fn remaining_points(state: &State, archive: &Archive) -> Vec<RestoreP
     kept.map(|kept| kept.point).filter(|point| policy.end_of(*point).is_some()).collect()
 }
 
-/// The points of an archive that another policy would end at once.
-pub fn points_ended_by(state: &State, archive: &Archive, policy: RestorePolicy, now: Timestamp) -> Vec<RestorePoint> {
-    let present = RestorePolicy::of(state, archive.destination);
-    let mut points = remaining_points(state, archive);
-    points.retain(|point| present.keeps(*point, now) && !policy.keeps(*point, now));
-    points
+/// The points in a destination that another policy would end earlier, with their archives.
+pub fn points_shortened_by(
+    state: &State,
+    destination: DestinationId,
+    policy: RestorePolicy,
+    now: Timestamp,
+) -> impl Iterator<Item = (ArchiveId, RestorePoint)> {
+    let present = RestorePolicy::of(state, destination);
+    let archives = archive::repositories(state).filter(move |archive| archive.destination == destination);
+    let points = archives.flat_map(move |archive| remaining_points(state, archive).into_iter().map(|point| (archive.id, point)));
+    points.filter(move |(_, point)| present.keeps(*point, now) && policy.end_of(*point) < present.end_of(*point))
 }
 
 /// Whether the leader must tell the home to end points.
@@ -207,12 +212,7 @@ pub(crate) fn set_restore_policy(draft: &mut Draft<'_>, id: DestinationId, polic
     if is_shorter {
         lock::check_unlocked(state, id, now)?;
     }
-    let ends_early = |archive: &Archive| {
-        remaining_points(state, archive)
-            .into_iter()
-            .any(|point| former.keeps(point, now) && policy.end_of(point) < former.end_of(point))
-    };
-    let is_early = is_shorter && archive::repositories(state).filter(|archive| archive.destination == id).any(ends_early);
+    let is_early = is_shorter && points_shortened_by(state, id, policy, now).next().is_some();
     draft.emit(destination::Event::RestorePolicySet { destination: id, policy }.into());
     if is_early {
         deletion::raise_alert(draft, id, &format!("its restore points were shortened from {former} to {policy}"));

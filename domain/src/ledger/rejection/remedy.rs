@@ -160,7 +160,7 @@ impl Rejection {
                 "Try again when `bursar archive show` has nothing pending. If that stays, check the server."
             }
             Self::TrashLocked { .. } => {
-                "Turn the lock off with `bursar destination restic DESTINATION --trash-lock off`, which takes the delay of the trash. \
+                "Look at the lock with `bursar destination restic`. Turning it off takes the delay of the trash. \
                  Under the lock, only a cold or expired archive can be purged, after its delay and its restore points."
             }
             Self::TrashDelay { .. } => {

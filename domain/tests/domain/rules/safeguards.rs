@@ -201,7 +201,11 @@ fn mirror_obeys_its_own_destination_after_a_purge() {
     vault.run(archive::Command::Purge { archive: ARCHIVE });
 
     assert_eq!(vault.fleet.archive(ARCHIVE).status, Status::Deleting);
-    assert!(vault.alert(Kind::EarlyDeletion, MAIN).is_some_and(|text| text.ends_with("was deleted with a restore point")));
+    assert!(
+        vault
+            .alert(Kind::EarlyDeletion, MAIN)
+            .is_some_and(|text| text.contains("was shortened") && text.ends_with("was deleted with a restore point"))
+    );
     assert!(matches!(vault.rejection(archive::Command::Purge { archive: MIRROR }), Rejection::TrashDelay { .. }));
     vault.pass_days(185);
     assert!(vault.has_point(MIRROR));

@@ -11,7 +11,7 @@ use bursar_domain::{
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::{objects::etag, times::rfc3339};
+use crate::{durations, objects::etag, page::Warning, times::rfc3339};
 
 /// The code of the warnings in a dry run that say which backups can no longer be restored.
 pub const DATA_LOST: &str = "data_lost";
@@ -155,6 +155,17 @@ impl TrashLock {
         let lock = destination.safeguards.lock;
         let ends_at = if let repository::TrashLock::Ending { at } = lock { Some(rfc3339(now.to_clock_time(at))) } else { None };
         Self { locked: lock.holds(), ends_at, etag: etag(state, destination.changed) }
+    }
+
+    /// For the dry run of a change after which the lock holds with this delay of the trash.
+    #[doc(hidden)]
+    pub fn warning(trash_seconds: u32) -> Warning {
+        let delay = durations::display(trash_seconds.into());
+        let detail = format!(
+            "Turning the lock off takes {delay}, the delay of the trash, which cannot be shortened before. Until then, only moves or \
+             more disks relieve a full disk. The destination of the mirrors has its own lock."
+        );
+        Warning { code: "trash_locked".to_owned(), detail }
     }
 }
 

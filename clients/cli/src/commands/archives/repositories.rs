@@ -124,7 +124,7 @@ impl RepositoryCommand {
             }
             Self::EmptyTrash { options, .. } => {
                 let question = Confirmation::permanent(format!("Empty the trash of {described}"), command("empty-trash"));
-                let warning = format!("Of these {trash}, only what belongs to a restore point stays.");
+                let warning = format!("The trash has {trash}. Only what belongs to a restore point stays.");
                 act(session, &archive, "empty-trash", question.with_warning(Some(warning)), &options).await
             }
         }

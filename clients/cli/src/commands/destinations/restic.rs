@@ -43,7 +43,7 @@ pub struct ResticCommand {
     /// Time for which deleted objects stay in the trash, for instance 30d; a shorter one applies only to later deletions
     #[arg(long, value_name = "SPAN", value_parser = parse_span)]
     trash: Option<u32>,
-    /// Weeks and months for which the first snapshot of each stays restorable, for instance 8w,6m, or `none`
+    /// Weeks and months for which the first snapshot of each stays restorable, for instance 8w,6m, or `none`; an omitted period is 0
     #[arg(long, value_name = "PERIODS")]
     restore_points: Option<SetRestorePolicy>,
     /// Lock that keeps all users from ending the trash or restore points early; `off` takes the delay of the trash
@@ -72,15 +72,18 @@ impl ResticCommand {
     pub(super) async fn run(self, session: &mut Session<'_>) -> Result<(), Failure> {
         let (destination, mut settings): (Destination, ResticSettings) = session.read_part(&self.destination, PART).await?;
         let requests = self.requests(&destination, &settings)?;
-        let has_warnings = self.device_ca_file.is_some() || self.restore_points.is_some() || self.trash_lock.is_some();
-        if self.options.dry_run() || has_warnings {
-            // If one of several requests would be refused, none is sent.
-            if let Some(preview) = preview(session, &requests).await? {
-                if self.options.dry_run() {
-                    return session.show_dry_run_result(&preview);
-                }
-                self.confirm(session, &destination, &preview)?;
+        // If one of several requests would be refused, none is sent.
+        if let Some(mut preview) = preview(session, &requests).await? {
+            if let Some(seconds) = self.trash {
+                // The dry run of the lock does not know the new delay.
+                let of_lock = TrashLock::warning(seconds);
+                preview.warnings.iter_mut().filter(|warning| warning.code == of_lock.code).for_each(|it| it.clone_from(&of_lock));
+                preview.warnings.dedup();
             }
+            if self.options.dry_run() {
+                return session.show_dry_run_result(&preview);
+            }
+            self.confirm(session, &destination, &preview)?;
         }
         for Request { path, body, change } in &requests {
             session.client.put(path, body, change.clone()).await?;
@@ -120,14 +123,14 @@ impl ResticCommand {
         Ok(requests)
     }
 
-    /// Asks only if restore points would end.
+    /// Asks only if restore points would end earlier.
     fn confirm(&self, session: &mut Session<'_>, destination: &Destination, preview: &DryRun) -> Result<(), Failure> {
         let ends_points = preview.warnings.iter().any(|warning| warning.code == DATA_LOST);
         let Some(SetRestorePolicy { weeks, months }) = self.restore_points.filter(|_| ends_points && !self.options.yes) else {
             return session.show_warnings(&preview.warnings);
         };
         let command = format!("bursar destination restic id:{} --restore-points {weeks}w,{months}m", destination.id);
-        let question = Confirmation::permanent(format!("End restore points in {}", destination.described()), command);
+        let question = Confirmation::permanent(format!("Shorten the restore points of {}", destination.described()), command);
         session.confirm(question, &preview.warnings)
     }
 }

@@ -7,6 +7,7 @@ use crate::{
     nouns::{AuthorityNodeId, ObjectRef},
     repository::{self, lockout},
     state::State,
+    time::Timestamp,
     upgrade::{self, Machine},
 };
 
@@ -34,7 +35,9 @@ pub(in crate::alerting::alert) fn text(state: &State, kind: Kind, subject: Objec
         }
         (Kind::MassDeletion, ObjectRef::Archive(id)) => {
             let began = repository::find(state, id).and_then(|(_, repository)| repository.usage.deletions_began);
-            began.map(|began| format!("{text} (the deletions began at {began:#})")).unwrap_or(text)
+            // It can be copied into a rollback.
+            let before = began.map(|began| Timestamp(began.0.saturating_sub(1)));
+            before.map(|before| format!("{text} (the deletions began after {before:#})")).unwrap_or(text)
         }
         _ => text,
     }
