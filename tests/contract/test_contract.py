@@ -26,6 +26,8 @@ CONFORMANCE = [
 ]
 EXAMPLES_PER_OPERATION = scaled(1, 10)
 REQUEST_SECONDS = 15
+# These reads respond with 409 for an archive that has no repository.
+NEED_A_REPOSITORY = {"/api/v1/archives/{id}/credentials", "/api/v1/archives/{id}/restore-points"}
 BACKUP_RECIPIENT = "age1dc2gft0ww5c6tarhmkzdt8lj8kyaj9uhdxz3u8ndcj62daf93gyqkzl7ge"
 
 
@@ -161,7 +163,7 @@ def test_reads_of_a_fleet_get_declared_responses(fleet, query):
             assert get(fleet, path, query=taken).status_code == 200, path
             continue
         for each in get(fleet, collection).json()["items"]:
-            needs_repository = path == "/api/v1/archives/{id}/credentials" and not each.get("repository")
+            needs_repository = path in NEED_A_REPOSITORY and not each.get("repository")
             assert get(fleet, path, id=each["id"], query=taken).status_code == (409 if needs_repository else 200), path
             shown += 1
     assert shown > 10
