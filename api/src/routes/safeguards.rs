@@ -115,5 +115,5 @@ fn policy(view: &View, id: DestinationId) -> Result<Representation, Failure> {
 }
 
 fn lock(view: &View, id: DestinationId) -> Result<Representation, Failure> {
-    part(view, id, |destination| TrashLock::of(view, destination, view.ledger_time()))
+    part(view, id, |destination| TrashLock::of(view, destination))
 }

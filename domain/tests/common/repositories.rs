@@ -43,7 +43,7 @@ pub(super) const USAGE: Usage = Usage {
 pub(super) const RESTORE_POLICY: RestorePolicy = RestorePolicy { weeks: 8, months: 120 };
 
 pub(super) fn kept_points() -> KeptPoints {
-    let point = RestorePoint { at: NOW, is_weekly: true, is_monthly: false };
+    let point = RestorePoint { at: NOW, is_weekly: true, is_monthly: false, clock: None };
     KeptPoints { points: vec![KeptPoint { point, snapshots: 300 }], bytes: 1 << 33 }
 }
 

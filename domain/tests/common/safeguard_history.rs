@@ -22,7 +22,7 @@ pub fn commands() -> Vec<(Actor, Command)> {
 
     let home = fleet.archive(id).home;
     let terms_of = |fleet: &Fleet| fleet.repository(id).terms.clone().expect("terms");
-    let point = RestorePoint { at: Timestamp(1_000), is_weekly: true, is_monthly: true };
+    let point = RestorePoint { at: Timestamp(1_000), is_weekly: true, is_monthly: true, clock: None };
     let kept = KeptPoints { points: vec![KeptPoint { point, snapshots: 3 }], bytes: 70_000 };
     fleet.report(home.server, Report::RestorePoints { copy: home.copy, terms: terms_of(&fleet).issued, kept: kept.clone() });
     fleet.report_usage(id, Usage { last_deletion: Some(Timestamp(2_000)), trash_snapshots: Some(1), ..Usage::EMPTY });

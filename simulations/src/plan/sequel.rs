@@ -54,6 +54,9 @@ pub enum Sequel {
     LostPack { choice: u64 },
     /// A destination gets an address for devices, and then another one. It follows `PurgedRepository`.
     NewAddress,
+    /// A hijacked device and a hijacked administrator try to destroy restore points under the lock, while clocks are wrong. Months
+    /// pass, so it needs a fleet without TLS. It follows `DaysPass`, and the invariants end before it.
+    Attack { choice: u64 },
 }
 
 impl Sequel {
@@ -63,6 +66,7 @@ impl Sequel {
             Self::RetiredDeviceCa | Self::OwnCertificate { .. } | Self::LostPack { .. } => 1,
             Self::NewAddress => 0,
             _ if *self <= Self::PurgedRepository => 0,
+            Self::OlderCopies | Self::LastAdministrator => 3,
             _ => 2,
         };
         (phase, self.clone())
@@ -70,6 +74,6 @@ impl Sequel {
 
     /// Reports whether the history or the credentials that the invariants rely on are gone afterwards.
     pub const fn ends_invariants(&self) -> bool {
-        matches!(self, Self::OlderCopies | Self::LastAdministrator)
+        matches!(self, Self::Attack { .. } | Self::OlderCopies | Self::LastAdministrator)
     }
 }

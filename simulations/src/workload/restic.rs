@@ -4,6 +4,7 @@
 
 mod acknowledged;
 mod backend;
+mod credential;
 mod operator;
 
 use std::collections::BTreeSet;
@@ -18,6 +19,7 @@ use crate::runtime::random::RandomStreams;
 use backend::Backend;
 
 pub use acknowledged::{Repository, Snapshot};
+pub(crate) use credential::Credential;
 pub(crate) use operator::{TRASH_SECONDS, device_name};
 
 /// The clients take turns between them.

@@ -54,6 +54,12 @@ fn each_copy_is_repaired_from_the_other() {
 }
 
 #[test]
+fn restore_points_withstand_an_attack_in_both_copies() {
+    let trace = trace_of("attack", &Plan { sequels: vec![Sequel::Attack { choice: 0 }], ..plan(8) });
+    assert!(trace.contains(" is wrong by ") && trace.contains(" (trash_locked)"));
+}
+
+#[test]
 fn backups_survive_the_loss_of_either_copy() {
     let (sequels, evidence): (_, Vec<_>) = [
         (Sequel::OlderDisk { side: Side::Source, choice: 0, with_inventories: false }, " archive.repaired "),

@@ -49,7 +49,7 @@ pub use mirror::{LinkFiles, MirrorHost, Mirrors, Repaired};
 pub use own_files::{Issued, OwnFiles};
 pub use repository::{
     Chunks, Contents, DamagedFile, Entry, ExportError, Exported, Repositories, RepositoryHost, RollbackEffect, Snapshots,
-    TermsFiles, Visit, export, has_damaged_journal,
+    TermsFiles, Visit, export, has_damaged_journal, has_expired_since,
 };
 pub use scrub::{Scrub, ScrubHost, ScrubPosition};
 pub use service::{ArchiveService, Host, HostedStorePoint};

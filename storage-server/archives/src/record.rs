@@ -52,8 +52,8 @@ impl Change {
             Self::History(Fact::GivenUp(upload)) => format!("lost {}", upload.name()),
             Self::History(Fact::Horizon(time)) => format!("horizon {}", time.0),
             Self::History(Fact::Corrected { first, last }) => format!("corrected {} {}", first.0, last.0),
-            Self::History(Fact::Point(RestorePoint { at, is_weekly, is_monthly })) => {
-                format!("restore-point {} {is_weekly} {is_monthly}", at.0)
+            Self::History(Fact::Point(RestorePoint { at, is_weekly, is_monthly, clock })) => {
+                format!("restore-point {} {is_weekly} {is_monthly} {}", at.0, or_none(clock.map(|clock| clock.0)))
             }
             Self::History(Fact::PointEnded(at)) => format!("restore-point-ended {}", at.0),
             Self::History(Fact::Head(Head { position, partial })) => format!("head {} {}", or_none(*position), or_none(*partial)),
@@ -89,10 +89,11 @@ impl Fact {
             ["lost", name] => Self::GivenUp(Stored::parse(&name.parse().ok()?)?),
             ["horizon", horizon] => Self::Horizon(time(horizon)?),
             ["corrected", first, last] => Self::Corrected { first: time(first)?, last: time(last)? },
-            ["restore-point", at, is_weekly, is_monthly] => Self::Point(RestorePoint {
+            ["restore-point", at, is_weekly, is_monthly, clock] => Self::Point(RestorePoint {
                 at: time(at)?,
                 is_weekly: is_weekly.parse().ok()?,
                 is_monthly: is_monthly.parse().ok()?,
+                clock: if clock == NONE { None } else { Some(time(clock)?) },
             }),
             ["restore-point-ended", at] => Self::PointEnded(time(at)?),
             ["head", position, partial] => {

@@ -615,7 +615,7 @@ catalogue! {
         name: "Archive near its quota",
         text: "Archive is running out of room: OWNER",
         cause: "A restic repository has reached 80 % of its quota, or of the limit of objects. At the limit, the alert is critical.",
-        effects: "At the limit, backups fail. The repository can still be restored and pruned.",
+        effects: "At the limit, backups fail. The repository can still be restored and pruned. From 80 % of the limit of objects on, it gets no new restore points.",
         remedy: &[
             Step::checked(Check::Ended, "Run `restic forget --prune` on the device, or raise the quota.")
                 .with("bursar archive quota ARCHIVE SIZE"),

@@ -30,7 +30,6 @@ pub(crate) fn quota_status(state: &State, id: ArchiveId) -> AlertStatus {
     status(state, id, |archive, repository| {
         let (usage, terms) =
             (repository.usage, repository.terms.as_ref().filter(|_| archive.status == Status::Active && !archive.is_mirror())?);
-        let is_near = |used: u64, limit: u64| u128::from(used) * 100 >= u128::from(limit) * WARNING_PERCENT;
         let objects_max = if state.level() >= Level::SEVENTH { OBJECTS_MAX } else { archive::OBJECTS_MAX };
         match terms.quota {
             Quota::Bytes(quota) if usage.bytes >= quota || usage.needed_quota > Some(quota) => Some(Reason::ArchiveFull),
@@ -39,6 +38,10 @@ pub(crate) fn quota_status(state: &State, id: ArchiveId) -> AlertStatus {
             _ => is_near(archive.size.objects, objects_max).then_some(Reason::ObjectLimitNear),
         }
     })
+}
+
+pub(super) fn is_near(used: u64, limit: u64) -> bool {
+    u128::from(used) * 100 >= u128::from(limit) * WARNING_PERCENT
 }
 
 pub(crate) fn mass_deletion_status(state: &State, id: ArchiveId) -> AlertStatus {

@@ -27,7 +27,7 @@ pub struct Correction {
     pub requested: Cursor,
 }
 
-const fn is_ahead(time: Timestamp, now: Timestamp) -> bool {
+pub(super) const fn is_ahead(time: Timestamp, now: Timestamp) -> bool {
     time.0 > now.0.saturating_add(TOLERANCE_MS)
 }
 

@@ -23,7 +23,7 @@ use crate::{
     time::Timestamp,
 };
 
-use super::{Event, Repository, Safeguards, deletion, emit, find, lock, terms};
+use super::{Event, OBJECTS_MAX, Repository, Safeguards, alerts, correction, deletion, emit, find, lock, terms};
 
 const WEEK_MS: u64 = 7 * DAY_MS;
 /// The longest month, so that no point ends before its calendar date.
@@ -51,6 +51,10 @@ pub struct RestorePoint {
     pub at: Timestamp,
     pub is_weekly: bool,
     pub is_monthly: bool,
+    /// What the clock of the home showed, if that was earlier than `at`. The times of a repository's changes never fall, so they
+    /// stand still after a clock was ahead, or while it is behind. Weeks must pass all the same.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clock: Option<Timestamp>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -123,11 +127,24 @@ impl fmt::Display for RestorePolicy {
 }
 
 impl RestorePoint {
-    /// The point for a snapshot that arrives `at` a time. `None` if its week and its month have one.
-    pub fn of_snapshot(at: Timestamp, existing: &[Self]) -> Option<Self> {
-        let is_weekly = !existing.iter().any(|other| other.is_weekly && other.at.week() == at.week());
-        let is_monthly = !existing.iter().any(|other| other.is_monthly && other.at.month() == at.month());
-        (is_weekly || is_monthly).then_some(Self { at, is_weekly, is_monthly })
+    /// The point for a snapshot that arrives `at` a time, while the clock of the home shows `now`. `None` if its week and its month
+    /// have one. Only the newest of the `existing` points count, which are the last: a clock that was ahead has marked weeks to come.
+    pub fn of_snapshot(at: Timestamp, now: Timestamp, existing: &[Self]) -> Option<Self> {
+        let clock = correction::is_ahead(at, now).then_some(now);
+        let made = clock.unwrap_or(at);
+        let is_weekly = existing.iter().rfind(|other| other.is_weekly).is_none_or(|last| last.made().week() != made.week());
+        let is_monthly = existing.iter().rfind(|other| other.is_monthly).is_none_or(|last| last.made().month() != made.month());
+        (is_weekly || is_monthly).then_some(Self { at, is_weekly, is_monthly, clock })
+    }
+
+    /// Whether a repository with so many objects gets new points. Nothing ends a point early, so one that kept the whole limit
+    /// would stop the backups for months. The alert about the limit fires from the same number on.
+    pub fn has_room(objects: u64) -> bool {
+        !alerts::is_near(objects, OBJECTS_MAX)
+    }
+
+    fn made(self) -> Timestamp {
+        self.clock.unwrap_or(self.at)
     }
 }
 

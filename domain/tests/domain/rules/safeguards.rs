@@ -40,8 +40,12 @@ impl Vault {
         fleet.settle();
         fleet.catch_up(ARCHIVE, None);
         let time = fleet.now;
-        let mut vault =
-            Self { fleet, point: RestorePoint { at: time, is_weekly: true, is_monthly: true }, time, ended: Vec::new() };
+        let mut vault = Self {
+            fleet,
+            point: RestorePoint { at: time, is_weekly: true, is_monthly: true, clock: None },
+            time,
+            ended: Vec::new(),
+        };
         for id in [ARCHIVE, MIRROR] {
             vault.fleet.report_usage(id, Usage { last_deletion: Some(time), trash_bytes: 1, ..Usage::EMPTY });
             let report = vault.report_of(id);
@@ -155,11 +159,21 @@ fn first_snapshot_of_a_week_or_a_month_is_a_point() {
     let day = |days: u64| Timestamp((20_846 + days) * DAY_MS);
     let mut points = Vec::new();
     for days in 0..36 {
-        points.extend(RestorePoint::of_snapshot(day(days), &points));
+        points.extend(RestorePoint::of_snapshot(day(days), day(days), &points));
     }
     let shown = Vec::from_iter(points.iter().map(|it| format!("{:.10} {} {}", it.at.to_string(), it.is_weekly, it.is_monthly)));
     assert_eq!(shown[..3], ["2027-01-28 true true", "2027-02-01 true true", "2027-02-08 true false"]);
     assert_eq!(shown.len(), 6);
+}
+
+#[test]
+fn week_that_a_wrong_clock_has_shown_gets_its_point() {
+    let week = |weeks: u64| Timestamp((20_846 + 7 * weeks) * DAY_MS);
+    let mut points = Vec::from_iter(RestorePoint::of_snapshot(week(3), week(3), &[]));
+    for weeks in 0..5 {
+        points.extend(RestorePoint::of_snapshot(week(weeks.max(3)).plus_ms(1 + weeks), week(weeks), &points));
+    }
+    assert_eq!(points.iter().filter(|point| point.is_weekly).count(), 1 + 5);
 }
 
 #[test]

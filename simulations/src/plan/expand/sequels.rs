@@ -33,6 +33,7 @@ pub(super) fn add_to(plan: &mut Plan, rng: &mut RandomStream) {
         Sequel::RetiredDeviceCa,
         Sequel::LostPack { choice },
         Sequel::NewAddress,
+        Sequel::Attack { choice },
     ];
     sequels.retain(|_| rng.happens(CERTAIN / 2));
     plan.sequels.extend(sequels);

@@ -3,6 +3,7 @@
 //! Unless a sequel [ends them](Sequel::ends_invariants), the other invariants are checked meanwhile, and the fleet must converge
 //! after it.
 
+mod attack;
 mod certificates;
 mod credentials;
 mod disks;
@@ -86,6 +87,10 @@ impl Operator<'_> {
             }
             Sequel::LostPack { .. } => self.with_single_copy().is_some(),
             Sequel::LostBackupDirectory => self.simulation.plan.has_backups(),
+            Sequel::Attack { .. } => {
+                let has_repositories = !self.system.workload().backups().repositories.is_empty();
+                has_repositories && !self.simulation.plan.knobs.tls && self.state().level() >= Level::SEVENTH
+            }
             _ => true,
         }
     }
@@ -111,6 +116,7 @@ impl Operator<'_> {
             Sequel::SingleSignOn { crash } => self.sign_in_through_provider(*crash).await,
             Sequel::SecondFactor => self.require_second_factor().await,
             Sequel::DaysPass { days } => self.let_days_pass(*days).await,
+            Sequel::Attack { choice } => self.withstand_attack(*choice).await,
             Sequel::OlderCopies => self.start_from_older_copies().await,
             Sequel::LastAdministrator => self.remove_last_administrator().await,
         }
@@ -174,11 +180,20 @@ impl Operator<'_> {
     }
 
     async fn until_within(&self, limit: Duration, what: &str, holds: impl AsyncFn() -> Attempt<bool>) -> Attempt {
+        self.until_some_within(limit, what, async || Ok(holds().await?.then_some(()))).await
+    }
+
+    /// Waits until `find` returns a value.
+    async fn until_some<T>(&self, what: &str, find: impl AsyncFn() -> Attempt<Option<T>>) -> Attempt<T> {
+        self.until_some_within(CONVERGENCE, what, find).await
+    }
+
+    async fn until_some_within<T>(&self, limit: Duration, what: &str, find: impl AsyncFn() -> Attempt<Option<T>>) -> Attempt<T> {
         let deadline = Instant::now() + limit;
         loop {
-            let cause = match holds().await {
-                Ok(true) => return Ok(()),
-                Ok(false) => String::new(),
+            let cause = match find().await {
+                Ok(Some(found)) => return Ok(found),
+                Ok(None) => String::new(),
                 Err(error) => format!(": {error}"),
             };
             if Instant::now() >= deadline {

@@ -8,6 +8,7 @@ use bursar_domain::{ArchiveId, Timestamp};
 use bursar_protocol::{ObjectKey, ObjectKind};
 use bytes::Bytes;
 
+use super::Credential;
 use crate::workload::{DESTINATION, OFFSITE};
 
 #[derive(Debug)]
@@ -38,13 +39,6 @@ pub struct Repository {
     pub(crate) is_scattered: bool,
     /// The first wrong response.
     pub violation: Option<String>,
-}
-
-#[derive(Clone, Debug)]
-pub(super) struct Credential {
-    pub path: String,
-    pub authorization: String,
-    pub ca_certificates: String,
 }
 
 #[derive(Debug)]

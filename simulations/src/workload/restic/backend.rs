@@ -1,25 +1,20 @@
 //! The requests of one restic command. Each goes to any server of the destination, and its response is checked.
 
 use std::collections::BTreeSet;
-use std::pin::pin;
 use std::time::Duration;
 
 use bursar_domain::Hash;
 use bursar_protocol::{ObjectKey, ObjectKind};
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full};
-use hyper::client::conn::http1;
-use hyper::header::{AUTHORIZATION, HOST};
-use hyper::{Method, Request, StatusCode};
-use hyper_util::rt::TokioIo;
+use hyper::{Method, StatusCode};
 use ring::digest::{SHA256, digest};
 use tokio::time::{sleep, timeout};
 
-use super::acknowledged::{Credential, Object, Repository};
-use super::{Attempt, REPOSITORIES};
+use super::acknowledged::{Object, Repository};
+use super::{Attempt, Credential, REPOSITORIES};
 use crate::runtime::random::RandomStream;
 use crate::system::fleet::ClientFactory;
-use crate::workload::{OFFSITE, OperationOutcome, Shared, Worker};
+use crate::workload::{OperationOutcome, Shared, Worker};
 
 const ATTEMPTS: u32 = 5;
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -179,27 +174,10 @@ impl<'w> Backend<'w> {
     async fn send(&mut self, method: Method, path: &str, body: Bytes, breaks: bool) -> Result<Bytes, Failure> {
         let lifetime = if breaks { Duration::from_millis(self.rng.below(BREAKS_WITHIN_MS)) } else { STUCK_AFTER };
         let first_server = self.rng.index(1 << 10);
-        let request = Request::builder().method(method).uri(format!("{}{path}", self.credential.path));
-        let request = request.header(HOST, "backup").header(AUTHORIZATION, &self.credential.authorization);
-        let request = request.body(Full::new(body)).expect("a valid request");
-        let (is_offsite, authorities) = (self.model(|model| model.destination == OFFSITE), &self.credential.ca_certificates);
-        let exchange = async {
-            let stream = match is_offsite {
-                true => self.clients.connect_to_offsite_server(first_server, authorities).await?,
-                false => self.clients.connect_to_any_server(first_server, authorities).await?,
-            };
-            let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.ok()?;
-            let mut response = pin!(async {
-                let (head, body) = sender.send_request(request).await.ok()?.into_parts();
-                Some((head.status, body.collect().await.ok()?.to_bytes()))
-            });
-            tokio::select! {
-                biased;
-                response = &mut response => response,
-                _ = connection => response.await,
-            }
-        };
-        let (status, body) = timeout(lifetime, exchange).await.ok().flatten().ok_or(Failure::Broken)?;
+        let exchange = self.credential.send(self.clients, first_server, self.credential.request(method, path, body));
+        let response = timeout(lifetime, exchange).await.ok().flatten().ok_or(Failure::Broken)?;
+        let status = response.status();
+        let body = response.into_body();
         if status == StatusCode::OK {
             return Ok(body);
         }

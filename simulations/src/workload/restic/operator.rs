@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use bursar_domain::{ArchiveId, Timestamp};
 use bursar_wire::alerts::{Alert, AlertCondition};
 use bursar_wire::certificates::Certificates;
@@ -17,8 +15,8 @@ use bursar_wire::times::rfc3339;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use super::acknowledged::{Credential, Repository};
-use super::{Attempt, REPOSITORIES};
+use super::acknowledged::Repository;
+use super::{Attempt, Credential, REPOSITORIES};
 use crate::workload::moves::DESTINATION;
 use crate::workload::{OperationOutcome, Worker};
 
@@ -220,15 +218,7 @@ impl Worker {
 
     fn credential_in(&self, answer: &Answer) -> (IssuedCredential, Credential) {
         let issued: IssuedCredential = answer.json().expect("the response contains a credential");
-        let url = issued.repository_url.expose().strip_prefix("rest:https://").and_then(|url| url.split_once('@'));
-        let (user_and_secret, location) = url.expect("the URL has a credential");
-        let (_, secret) = user_and_secret.split_once(':').expect("the URL has a secret");
-        self.shared.secrets.text(format_args!("a credential for archive {}", issued.archive.id), secret, &[]);
-        let credential = Credential {
-            path: location[location.find('/').expect("the URL has a path")..].to_owned(),
-            authorization: format!("Basic {}", STANDARD.encode(user_and_secret)),
-            ca_certificates: issued.ca_certificates.clone(),
-        };
+        let credential = Credential::of(&issued, &self.shared.secrets);
         (issued, credential)
     }
 }

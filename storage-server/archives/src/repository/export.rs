@@ -11,7 +11,7 @@ use crate::{
     object::{ObjectReader, is_damage},
     record_file::{Contents, RecordFile},
     shards::Sections,
-    state::{Entry, State, Stored},
+    state::{Entry, Expiry, State, Stored},
 };
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -68,6 +68,13 @@ pub fn export(copy: &dyn Folder, at: Option<Timestamp>, out: &dyn Folder) -> Res
 #[doc(hidden)]
 pub fn has_damaged_journal(copy: &dyn Folder) -> bool {
     read_records(copy).is_ok_and(|contents| contents.has_gaps)
+}
+
+/// Whether objects that the repository had at a time can have expired, so that [`export`] would lack them.
+#[doc(hidden)]
+pub fn has_expired_since(copy: &dyn Folder, time: Timestamp) -> bool {
+    let has_expired = |state: State| !Expiry { horizon: state.horizon(), points: state.restore_points() }.has_state_at(time);
+    read_records(copy).is_ok_and(|contents| has_expired(contents.state))
 }
 
 fn read_records(copy: &dyn Folder) -> io::Result<Contents> {

@@ -6,7 +6,10 @@
 
 use std::io;
 
-use bursar_domain::repository::{KeptPoint, KeptPoints, RESTORE_POINTS_MAX, RestorePoint, Terms};
+use bursar_domain::{
+    Timestamp,
+    repository::{KeptPoint, KeptPoints, RESTORE_POINTS_MAX, RestorePoint, Terms},
+};
 use bursar_protocol::ObjectKind;
 
 use super::{Edit, LockedCopy};
@@ -17,12 +20,13 @@ const UNWANTED_MAX: usize = 16;
 
 impl LockedCopy<'_> {
     /// Call it after the put of a snapshot, also after a repeated one: the first can have ended before its mark.
-    pub(crate) fn mark_restore_point(&mut self, snapshot: Stored, terms: &Terms) -> io::Result<()> {
+    pub(crate) fn mark_restore_point(&mut self, snapshot: Stored, terms: &Terms, now: Timestamp) -> io::Result<()> {
         let catalogue = self.catalogue();
         let newest = catalogue.get(snapshot).map(|object| object.arrived()).filter(|at| *at == catalogue.latest);
-        let Some(at) = newest.filter(|_| self.state.has_journal()) else { return Ok(()) };
+        let can_mark = self.state.has_journal() && RestorePoint::has_room(catalogue.len() as u64);
+        let Some(at) = newest.filter(|_| can_mark) else { return Ok(()) };
         let existing = self.state.restore_points();
-        let Some(point) = RestorePoint::of_snapshot(at, &existing) else { return Ok(()) };
+        let Some(point) = RestorePoint::of_snapshot(at, now, &existing) else { return Ok(()) };
         let unwanted = existing.into_iter().rev().filter(|point| !terms.expiry.keeps(*point));
         let mut edits = Vec::from_iter(unwanted.skip(UNWANTED_MAX).map(|point| Edit::fact(Fact::PointEnded(point.at))));
         // A deletion within the same millisecond would change the point.

@@ -150,7 +150,7 @@ impl Planner<'_> {
     /// `None` if the own copy has an object that the peer should have, but does not know.
     pub(super) fn plan(&self) -> Result<Option<Plan>, ArchiveRefusal> {
         let Self { own, offer, mode, .. } = *self;
-        if mode != Mode::Replace {
+        if self.may_be_unrelated() {
             check_same_repository(&configurations(own), &configurations(&offer.state))?;
         }
         let is_join = mode == Mode::Join;
@@ -195,6 +195,16 @@ impl Planner<'_> {
         }
         plan.history = self.history();
         Ok(Some(plan))
+    }
+
+    /// A device can delete its configuration, and store another one. So that tells two repositories apart only if the history of
+    /// neither includes that of the other.
+    fn may_be_unrelated(&self) -> bool {
+        match self.mode {
+            Mode::Replace => false,
+            Mode::Follow | Mode::CatchUp => self.own.head() == Head::UNKNOWN,
+            Mode::Join => self.peer_role != PeerRole::Ancestor,
+        }
     }
 
     /// A mirror can have taken a horizon from its source that the source has corrected since.

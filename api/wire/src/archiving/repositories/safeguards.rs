@@ -3,7 +3,7 @@
 use std::{fmt, str::FromStr};
 
 use bursar_domain::{
-    Command, DestinationId, LedgerTime, State,
+    Command, DestinationId, State,
     archive::Archive,
     destination::{self, Destination},
     repository,
@@ -151,9 +151,10 @@ pub struct TrashLock {
 }
 
 impl TrashLock {
-    pub fn of(state: &State, destination: &Destination, now: LedgerTime) -> Self {
+    pub fn of(state: &State, destination: &Destination) -> Self {
         let lock = destination.safeguards.lock;
-        let ends_at = if let repository::TrashLock::Ending { at } = lock { Some(rfc3339(now.to_clock_time(at))) } else { None };
+        // The time must have passed by the clocks, too, so it is not converted from ledger time.
+        let ends_at = if let repository::TrashLock::Ending { at } = lock { Some(rfc3339(at)) } else { None };
         Self { locked: lock.holds(), ends_at, etag: etag(state, destination.changed) }
     }
 

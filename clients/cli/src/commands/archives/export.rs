@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use bursar_archives::{ExportError, Exported, export, has_damaged_journal};
+use bursar_archives::{ExportError, Exported, export, has_damaged_journal, has_expired_since};
 use bursar_net::{DiskVolumes, Folder, Volumes, shell::quoted_path};
 use bursar_wire::{sizes, times::timestamp, wording::counted};
 use clap::Args;
@@ -23,7 +23,7 @@ use crate::{
 /// `bursar archive export`
 #[derive(Args, Clone, Debug)]
 #[command(
-    after_help = "It reads only the disk, and needs neither a server nor the authority. Exit code 1 if any object is damaged."
+    after_help = "It reads only the disk, and needs neither a server nor the authority. Exit code 1 if any object is damaged, or can have expired."
 )]
 pub struct Export {
     /// Directory of the archive on its store point; its file `label` names the device
@@ -32,7 +32,7 @@ pub struct Export {
     /// New or empty directory for the repository
     #[arg(long, value_name = "DIRECTORY", value_parser = crate::out_file::parse_directory)]
     out: PathBuf,
-    /// Earlier time to export, as far as the trash reaches back: RFC 3339, or an age such as 2h
+    /// Earlier time to export, within the trash or of a restore point: RFC 3339, or an age such as 2h
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     at: Option<String>,
 }
@@ -63,6 +63,10 @@ impl Export {
         })?;
         if has_damaged_journal(&*copy) {
             let message = "The journal of the copy is damaged, so the export can lack objects, and can have deleted ones.";
+            return Err(Failure { details: damaged, ..Failure::new(Exit::Failed, message, check) });
+        }
+        if let Some(at) = at.filter(|at| has_expired_since(&*copy, *at)) {
+            let message = format!("The export can lack objects: {at} is before the trash, and is no restore point.");
             return Err(Failure { details: damaged, ..Failure::new(Exit::Failed, message, check) });
         }
         if damaged.is_empty() {

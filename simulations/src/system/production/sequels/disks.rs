@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::pin::pin;
+use std::time::Duration;
 
 use bursar_domain::archive::{self, Status};
 use bursar_domain::store_point::{self, Condition};
@@ -22,7 +23,7 @@ use crate::machine::disk::Pulled;
 use crate::plan::clients::REPOSITORY_OPERATOR;
 use crate::plan::{Fault, FaultKind};
 use crate::system::fleet::ProcessLocation;
-use crate::system::production::{BACKUP_DIRECTORY, POLL_INTERVAL};
+use crate::system::production::{BACKUP_DIRECTORY, CONVERGENCE, POLL_INTERVAL};
 
 const NEW_DISK: &str = "new-disk";
 const CRASHED_FOR_MS: u64 = 1_000;
@@ -160,7 +161,9 @@ impl Operator<'_> {
             self.refused(self.act(&format!("{archive}/empty-trash")).await, &["trash_locked"])?;
         }
         self.until_alert("trash_unlocking").await?;
-        self.until("the lock has ended", async || Ok(!self.is_firing("trash_unlocking").await?)).await
+        // The delay must pass by the clocks, too, if a wrong one has advanced the ledger's time.
+        let limit = CONVERGENCE + Duration::from_millis(self.state().time().since_ms(self.simulation.now()));
+        self.until_within(limit, "the lock has ended", async || Ok(!self.is_firing("trash_unlocking").await?)).await
     }
 
     /// The cluster does not pretend to have backups, and takes them again afterwards.

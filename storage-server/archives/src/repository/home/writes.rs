@@ -168,7 +168,7 @@ impl Gate {
         let stored = existing.unwrap_or_else(|| copy.new_file(key, &pass.terms, self.now()));
         copy.commit_streamed(upload, stored.name(), pass.terms.fence)?;
         if key.kind == ObjectKind::Snapshots {
-            copy.mark_restore_point(stored, &pass.terms)?;
+            copy.mark_restore_point(stored, &pass.terms, self.now())?;
             // A backup reads none of the packs that it refers to.
             copy.notice_vanished();
         }

@@ -2,10 +2,13 @@
 
 use std::collections::VecDeque;
 
+use bursar_archives::has_expired_since;
 use bursar_domain::{
     archive::DAY_MS,
     repository::{ExpiryRules, RestorePolicy},
 };
+
+use bursar_net::{DiskVolumes, Volumes};
 
 use super::{journals::*, *};
 
@@ -54,6 +57,48 @@ async fn read_point(server: &Server, terms: &Terms) -> Vec<ObjectKey> {
     }
     server.terms.store(terms.clone()).await.unwrap();
     keys
+}
+
+#[tokio::test(start_paused = true)]
+async fn weeks_pass_while_the_times_of_changes_stand_still() {
+    let source = with_journals().await.source;
+    source.clock.set_ahead_ms(400 * DAY_MS);
+    put(&source, Data, "from-the-future", 100).await;
+    source.clock.set_ahead_ms(0);
+
+    for name in ["first", "second", "third"] {
+        put(&source, Snapshots, name, 100).await;
+        put(&source, Snapshots, &format!("after-the-{name}"), 100).await;
+        tokio::time::advance(7 * DAY).await;
+    }
+
+    assert_eq!(points_of(&source, &expire(&source, HOME, RestorePolicy::INITIAL).await).await.len(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn mirror_follows_a_repository_that_is_initialized_again() {
+    let sites = with_journals().await;
+    for contents in ["first", "second"] {
+        let initialize = RepositoryOperation::Put { key: ObjectKey::CONFIG, size: None };
+        execute(&sites.source, initialize, Some(Bytes::from(contents))).await.unwrap();
+        mirror(&sites).await;
+        delete(&sites.source, ObjectKey::CONFIG).await;
+        mirror(&sites).await;
+    }
+    assert_eq!(objects(&sites.mirror).len(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn export_knows_which_times_are_complete() {
+    let sites = with_journals().await;
+    deleted_backup(&sites).await;
+    let terms = expire(&sites.source, HOME, RestorePolicy::INITIAL).await;
+    let point = points_of(&sites.source, &terms).await[0];
+    let copy = DiskVolumes.open(&sites.source.disk.path(&HOME.copy.to_string())).unwrap();
+
+    let times = [point, point.plus_ms(1), sites.source.clock.now()];
+
+    assert_eq!(times.map(|time| has_expired_since(&*copy, time)), [false, true, false]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,0 +1,130 @@
+//! The judge of the attack: a restore point shows the same objects until its period is over, in each copy that has had it.
+//!
+//! The contents of a point from an ordinary backup are what the device was told. Those of a point that the attacker has caused are
+//! what it showed first.
+
+use std::collections::BTreeMap;
+
+use bursar_domain::Timestamp;
+use bursar_domain::archive::DAY_MS;
+use bursar_wire::repositories::{RestorePoint, RestorePointList};
+use bursar_wire::times::{rfc3339, timestamp};
+use serde_json::json;
+
+use super::device::Objects;
+use super::{Attempt, Operator, Victim};
+use crate::plan::Side;
+use crate::runtime::random::RandomStream;
+use crate::workload::{DESTINATION, OFFSITE};
+
+pub(super) const WEEKS: u64 = 4;
+pub(super) const MONTHS: u64 = 3;
+
+/// By their time.
+#[derive(Default)]
+pub(super) struct KnownPoints(BTreeMap<Timestamp, KnownPoint>);
+
+struct KnownPoint {
+    ends_at: Timestamp,
+    objects: Objects,
+    is_mirrored: bool,
+}
+
+impl KnownPoint {
+    fn new(at: Timestamp, is_monthly: bool, objects: Objects) -> Self {
+        let days = if is_monthly { MONTHS * 31 } else { WEEKS * 7 };
+        Self { ends_at: at.plus_ms(days * DAY_MS), objects, is_mirrored: false }
+    }
+}
+
+impl Operator<'_> {
+    /// Backs up for the first time in a week, and waits until that is a restore point.
+    pub(super) async fn make_point(&self, victim: &Victim, known: &mut KnownPoints, rng: &mut RandomStream) -> Attempt {
+        let device = self.connect(victim, json!({ "destination": DESTINATION })).await?;
+        let earlier = self.listed_points(victim).await?;
+        let mut objects = device.read_all().await?;
+        objects.extend(device.back_up(rng, objects.is_empty()).await?);
+        self.revoke(&device).await?;
+        let find = async || {
+            let listed = self.listed_points(victim).await?;
+            Ok(listed.iter().find(|(at, _)| !earlier.contains_key(at)).map(|(at, point)| (*at, point.monthly)))
+        };
+        let (at, is_listed_as_monthly) = self.until_some("the backup is a restore point", find).await?;
+        let is_monthly = is_listed_as_monthly || known.0.is_empty();
+        known.0.insert(at, KnownPoint::new(at, is_monthly, objects));
+        Ok(())
+    }
+
+    pub(super) async fn check_points(&self, victim: &Victim, known: &mut KnownPoints) -> Attempt {
+        let now = self.simulation.now();
+        // A time in the future is from a wrong clock, and the home is about to correct it.
+        for (at, point) in self.listed_points(victim).await?.range(..=now) {
+            let mut new = KnownPoint::new(*at, point.monthly, Objects::new());
+            if !known.0.contains_key(at) && new.ends_at > now {
+                new.objects = self.restore(victim, Side::Source, *at).await?;
+                known.0.insert(*at, new);
+            }
+        }
+        // The check itself takes some time.
+        known.0.retain(|_, point| point.ends_at > now.plus_ms(DAY_MS));
+        for (at, point) in &mut known.0 {
+            self.check_point(victim, Side::Source, *at, &point.objects).await?;
+            if point.is_mirrored {
+                self.check_point(victim, Side::Mirror, *at, &point.objects).await?;
+            } else if self.simulation.plan.has_mirrors() {
+                let has_arrived = async || self.check_point(victim, Side::Mirror, *at, &point.objects).await.map(|()| true);
+                self.until("the mirror has the restore point", has_arrived).await?;
+                point.is_mirrored = true;
+            }
+        }
+        Ok(())
+    }
+
+    async fn check_point(&self, victim: &Victim, side: Side, at: Timestamp, expected: &Objects) -> Attempt {
+        let restored = self.restore(victim, side, at).await?;
+        compare(&restored, expected)
+            .map_err(|difference| format!("in the {side:?}, the restore point of {at} {difference}").into())
+    }
+
+    pub(super) async fn return_to_oldest_point(&self, victim: &Victim, known: &KnownPoints) -> Attempt {
+        let (at, point) = known.0.first_key_value().ok_or("no restore point is within its period")?;
+        let path = format!("archives/{}/rollback", victim.archive);
+        let roll_back = async || Ok(self.post(&path, json!({ "to": rfc3339(*at) })).await.map(|_| true)?);
+        self.until("the rollback to the oldest restore point is accepted", roll_back).await?;
+        let device = self.connect(victim, json!({ "destination": DESTINATION })).await?;
+        let restored = device.read_all().await?;
+        compare(&restored, &point.objects).map_err(|difference| format!("after the rollback, the repository {difference}"))?;
+        self.revoke(&device).await
+    }
+
+    async fn listed_points(&self, victim: &Victim) -> Attempt<BTreeMap<Timestamp, RestorePoint>> {
+        let list: RestorePointList =
+            serde_json::from_value(self.get(&format!("archives/{}/restore-points", victim.archive)).await?)?;
+        let mut points = BTreeMap::new();
+        for point in list.items {
+            points.insert(timestamp("/at", &point.at)?, point);
+        }
+        Ok(points)
+    }
+
+    async fn restore(&self, victim: &Victim, side: Side, at: Timestamp) -> Attempt<Objects> {
+        let request = match side {
+            Side::Source => json!({ "at": rfc3339(at), "destination": DESTINATION }),
+            Side::Mirror => json!({ "at": rfc3339(at), "destination": OFFSITE, "mirror": true }),
+        };
+        let reader = self.connect(victim, request).await?;
+        let objects = reader.read_all().await?;
+        self.revoke(&reader).await?;
+        Ok(objects)
+    }
+}
+
+fn compare(restored: &Objects, expected: &Objects) -> Result<(), String> {
+    if let Some(key) = expected.keys().find(|key| restored.get(key) != expected.get(key)) {
+        return Err(format!("has lost {key}"));
+    }
+    match restored.keys().find(|key| !expected.contains_key(key)) {
+        Some(key) => Err(format!("has gained {key}")),
+        None => Ok(()),
+    }
+}
