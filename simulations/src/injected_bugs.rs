@@ -82,6 +82,7 @@ pub const INJECTED_BUGS: &[InjectedBug] = &[
     bug("mirror-wrong-order", "a mirror adds packs before indexes and snapshots, and deletes them last"),
     bug("sequel-code-reused", "a one-time code starts one session"),
     bug("sequel-confirmation-lasts", "the tokens of a user end with the confirmation by the identity provider"),
+    bug("sequel-collector-ignores-points", "the objects of a restore point outlast the trash"),
     bug("sequel-lock-ignored", "no command ends a restore point under the lock"),
     bug("sequel-point-ends-by-one-clock", "a restore point ends only when its period is over by the clock of its server, too"),
 ];

@@ -183,17 +183,17 @@ pub(crate) fn remaining_points(state: &State, archive: &Archive) -> Vec<RestoreP
     kept.map(|kept| kept.point).filter(|point| policy.end_of(*point).is_some()).collect()
 }
 
-/// The points in a destination that another policy would end earlier, with their archives.
+/// The points in a destination that another policy would end earlier, with their archives. That includes those whose period is
+/// over by the ledger time: that time can be ahead, and a held trash keeps them.
 pub fn points_shortened_by(
     state: &State,
     destination: DestinationId,
     policy: RestorePolicy,
-    now: Timestamp,
 ) -> impl Iterator<Item = (ArchiveId, RestorePoint)> {
     let present = RestorePolicy::of(state, destination);
     let archives = archive::repositories(state).filter(move |archive| archive.destination == destination);
     let points = archives.flat_map(move |archive| remaining_points(state, archive).into_iter().map(|point| (archive.id, point)));
-    points.filter(move |(_, point)| present.keeps(*point, now) && policy.end_of(*point) < present.end_of(*point))
+    points.filter(move |(_, point)| policy.end_of(*point) < present.end_of(*point))
 }
 
 /// Whether the leader must tell the home to end points.
@@ -229,7 +229,7 @@ pub(crate) fn set_restore_policy(draft: &mut Draft<'_>, id: DestinationId, polic
     if is_shorter {
         lock::check_unlocked(state, id, now)?;
     }
-    let is_early = is_shorter && points_shortened_by(state, id, policy, now).next().is_some();
+    let is_early = is_shorter && points_shortened_by(state, id, policy).next().is_some();
     draft.emit(destination::Event::RestorePolicySet { destination: id, policy }.into());
     if is_early {
         deletion::raise_alert(draft, id, &format!("its restore points were shortened from {former} to {policy}"));

@@ -323,6 +323,13 @@ rules! {
         assert!(vault.alert(Kind::EarlyDeletion, MAIN).is_some_and(|text| text.ends_with("shortened from 8w,6m to 8w,5m")));
     }
 
+    fn shorter_policy_raises_an_alert_after_a_clock_that_was_ahead() {
+        let mut vault = Vault::new();
+        vault.jump_days(400);
+        vault.run(set_points(MAIN, 0, 0));
+        assert!(vault.alert(Kind::EarlyDeletion, MAIN).is_some());
+    }
+
     fn lock_refuses_what_would_delete_early() {
         let mut vault = Vault::new();
         when(&vault.fleet, ADMINISTRATOR, lock(MAIN, true)).then_kinds(&["destination.trash_lock_set"]);

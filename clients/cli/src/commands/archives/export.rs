@@ -66,7 +66,9 @@ impl Export {
             return Err(Failure { details: damaged, ..Failure::new(Exit::Failed, message, check) });
         }
         if let Some(at) = at.filter(|at| has_expired_since(&*copy, *at)) {
-            let message = format!("The export can lack objects: {at} is before the trash, and is no restore point.");
+            let message = format!(
+                "The export can lack objects: {at} is no restore point, and the trash of this copy or of its source has expired since."
+            );
             return Err(Failure { details: damaged, ..Failure::new(Exit::Failed, message, check) });
         }
         if damaged.is_empty() {

@@ -16,7 +16,7 @@ pub(super) async fn list(session: &mut Session<'_>, archive: &Archive) -> Result
     if points.items.is_empty() {
         let destination = archive.destination;
         session.console.eprintln(&format!(
-            "The next backup makes a restore point, if the destination keeps them: see `bursar destination restic id:{destination}`."
+            "The next backup makes a restore point, if the repository is not near its limit of objects and the destination keeps them: see `bursar destination restic id:{destination}`."
         ))
     } else {
         session.console.eprintln(&summary(&points))

@@ -1,8 +1,9 @@
 //! The sequel in which a hijacked device and a hijacked administrator try to destroy the backups in a locked destination.
 //!
-//! A new device backs up for some weeks. Then the [device] sends arbitrary requests and the [administrator] arbitrary commands, week
-//! after week, while the clocks of the authority or those of the storage servers are wrong. After each week, all [restore
-//! points](points) within their period must restore, from both copies. In the end, the operator returns to the oldest one.
+//! A new device backs up for some weeks, and deletes everything. Then the [device] sends arbitrary requests and the [administrator]
+//! arbitrary commands, week after week, while the clocks of the authority or those of the storage servers are wrong. After each week,
+//! the trash and all [restore points](points) within their period must restore, from both copies. In the end, the operator returns to
+//! the oldest point.
 
 mod administrator;
 mod device;
@@ -12,6 +13,7 @@ use std::time::Duration;
 
 use bursar_domain::archive::DAY_MS;
 use bursar_net::WallClock;
+use bursar_wire::archives::Archive;
 use bursar_wire::client::{Answer, Change};
 use bursar_wire::repositories::IssuedCredential;
 use serde_json::{Value, json};
@@ -54,13 +56,17 @@ impl Operator<'_> {
         for _ in 0..WEEKS_OF_BACKUPS {
             self.back_up_next_week(&victim, &mut known, &mut rng).await?;
         }
+        self.wipe(&victim, &mut known, &mut rng).await?;
         for _ in 0..WEEKS_OF_ATTACK {
             self.advance_days(7).await?;
             self.attack_under_wrong_clocks(&victim, &mut rng).await?;
             self.act(&format!("devices/{}/reactivate", victim.device)).await?;
             self.undo_sabotage().await?;
+            self.accept_deletions(&victim).await;
             self.check_points(&victim, &mut known).await?;
         }
+        self.until_only_points_keep_objects(&victim).await?;
+        self.check_points(&victim, &mut known).await?;
         self.return_to_oldest_point(&victim, &known).await?;
         self.back_up_next_week(&victim, &mut known, &mut rng).await
     }
@@ -153,6 +159,22 @@ impl Operator<'_> {
             let _refused_if_it_is_gone = self.client.patch(&path, &open, Change::default()).await;
         }
         Ok(())
+    }
+
+    /// Otherwise, the trash would be held, and nothing would expire.
+    async fn accept_deletions(&self, victim: &Victim) {
+        for copy in self.copies_of(victim).await {
+            let _refused_unless_it_is_held = self.act(&format!("archives/{}/accept-deletions", copy.id)).await;
+        }
+    }
+
+    async fn copies_of(&self, victim: &Victim) -> Vec<Archive> {
+        let mut copies: Vec<Archive> = Vec::new();
+        for filter in ["is_mirror=false", "is_mirror=true"] {
+            copies.extend(list(&self.client, "archives", Some(filter)).await.unwrap_or_default());
+        }
+        copies.retain(|copy| copy.device == victim.device);
+        copies
     }
 
     /// The request is refused while a rollback runs.

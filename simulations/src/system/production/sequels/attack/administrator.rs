@@ -7,7 +7,6 @@ use serde_json::{Value, json};
 
 use super::{Operator, TRASH_SECONDS, Victim};
 use crate::runtime::random::{CERTAIN, RandomStream};
-use crate::system::production::attempts::list;
 use crate::workload::OFFSITE;
 
 const ARBITRARY_COMMANDS: u32 = 24;
@@ -25,11 +24,7 @@ impl Operator<'_> {
     /// No response matters: the restore points must last whatever the authority accepts.
     pub(super) async fn send_arbitrary_commands(&self, victim: &Victim, rng: &mut RandomStream) {
         for _ in 0..ARBITRARY_COMMANDS {
-            let mut copies: Vec<Archive> = Vec::new();
-            for filter in ["is_mirror=false", "is_mirror=true"] {
-                copies.extend(list(&self.client, "archives", Some(filter)).await.unwrap_or_default());
-            }
-            copies.retain(|copy| copy.device == victim.device);
+            let copies = self.copies_of(victim).await;
             if copies.is_empty() {
                 continue;
             }

@@ -31,6 +31,7 @@ pub(super) type Objects = BTreeMap<ObjectKey, Bytes>;
 pub(super) struct Device<'c> {
     clients: &'c ClientFactory,
     credential: Credential,
+    pub archive: u64,
     /// In the REST API.
     pub path_of_credential: String,
 }
@@ -38,7 +39,7 @@ pub(super) struct Device<'c> {
 impl<'c> Device<'c> {
     pub fn new(clients: &'c ClientFactory, issued: &IssuedCredential, secrets: &Secrets) -> Self {
         let path_of_credential = format!("archives/{}/credentials/{}", issued.archive.id, issued.credential.id);
-        Self { clients, credential: Credential::of(issued, secrets), path_of_credential }
+        Self { clients, credential: Credential::of(issued, secrets), archive: issued.archive.id, path_of_credential }
     }
 
     /// Returns the objects that the home has acknowledged.
@@ -62,6 +63,13 @@ impl<'c> Device<'c> {
             objects.insert(key, contents.ok_or_else(|| format!("{key} is listed, but not found"))?);
         }
         Ok(objects)
+    }
+
+    pub async fn delete(&self, objects: &Objects) -> Attempt {
+        for key in objects.keys() {
+            self.retry(Method::DELETE, &key.to_string(), Bytes::new()).await?;
+        }
+        Ok(())
     }
 
     /// No response matters: the restore points must last whatever the servers accept.

@@ -1,24 +1,29 @@
 //! The judge of the attack: a restore point shows the same objects until its period is over, in each copy that has had it.
+//! A moment before the first deletion is judged like a point whose period is the delay of the trash.
 //!
 //! The contents of a point from an ordinary backup are what the device was told. Those of a point that the attacker has caused are
 //! what it showed first.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bursar_domain::Timestamp;
 use bursar_domain::archive::DAY_MS;
 use bursar_wire::repositories::{RestorePoint, RestorePointList};
 use bursar_wire::times::{rfc3339, timestamp};
 use serde_json::json;
+use tokio::time::sleep;
 
 use super::device::Objects;
-use super::{Attempt, Operator, Victim};
+use super::{Attempt, Operator, TRASH_SECONDS, Victim};
 use crate::plan::Side;
 use crate::runtime::random::RandomStream;
 use crate::workload::{DESTINATION, OFFSITE};
 
 pub(super) const WEEKS: u64 = 4;
 pub(super) const MONTHS: u64 = 3;
+/// Longer than the clocks of a fleet differ.
+const PAUSE: Duration = Duration::from_secs(60);
 
 /// By their time.
 #[derive(Default)]
@@ -27,13 +32,19 @@ pub(super) struct KnownPoints(BTreeMap<Timestamp, KnownPoint>);
 struct KnownPoint {
     ends_at: Timestamp,
     objects: Objects,
-    is_mirrored: bool,
+    /// The ID of the mirror that has had it. A new mirror would fetch the point again, and hide the loss.
+    mirror: Option<u64>,
+}
+
+struct Restored {
+    archive: u64,
+    objects: Objects,
 }
 
 impl KnownPoint {
     fn new(at: Timestamp, is_monthly: bool, objects: Objects) -> Self {
         let days = if is_monthly { MONTHS * 31 } else { WEEKS * 7 };
-        Self { ends_at: at.plus_ms(days * DAY_MS), objects, is_mirrored: false }
+        Self { ends_at: at.plus_ms(days * DAY_MS), objects, mirror: None }
     }
 }
 
@@ -55,13 +66,33 @@ impl Operator<'_> {
         Ok(())
     }
 
+    /// The device makes a backup that is no restore point, and then deletes all that it has.
+    pub(super) async fn wipe(&self, victim: &Victim, known: &mut KnownPoints, rng: &mut RandomStream) -> Attempt {
+        let device = self.connect(victim, json!({ "destination": DESTINATION })).await?;
+        let mut objects = device.read_all().await?;
+        objects.extend(device.back_up(rng, false).await?);
+        sleep(PAUSE).await;
+        let at = self.simulation.now();
+        sleep(PAUSE).await;
+        device.delete(&objects).await?;
+        self.revoke(&device).await?;
+        known.0.insert(at, KnownPoint { ends_at: at.plus_ms(TRASH_SECONDS * 1_000), objects, mirror: None });
+        self.check_points(victim, known).await
+    }
+
+    /// Without this, the points could restore only because the trash has never expired.
+    pub(super) async fn until_only_points_keep_objects(&self, victim: &Victim) -> Attempt {
+        let has_expired = async || Ok(self.list_of_points(victim).await?.bytes > 0);
+        self.until("the first deletions have left the trash", has_expired).await
+    }
+
     pub(super) async fn check_points(&self, victim: &Victim, known: &mut KnownPoints) -> Attempt {
         let now = self.simulation.now();
         // A time in the future is from a wrong clock, and the home is about to correct it.
         for (at, point) in self.listed_points(victim).await?.range(..=now) {
             let mut new = KnownPoint::new(*at, point.monthly, Objects::new());
             if !known.0.contains_key(at) && new.ends_at > now {
-                new.objects = self.restore(victim, Side::Source, *at).await?;
+                new.objects = self.restore(victim, Side::Source, *at).await?.objects;
                 known.0.insert(*at, new);
             }
         }
@@ -69,21 +100,23 @@ impl Operator<'_> {
         known.0.retain(|_, point| point.ends_at > now.plus_ms(DAY_MS));
         for (at, point) in &mut known.0 {
             self.check_point(victim, Side::Source, *at, &point.objects).await?;
-            if point.is_mirrored {
-                self.check_point(victim, Side::Mirror, *at, &point.objects).await?;
+            if let Some(mirror) = point.mirror {
+                if self.check_point(victim, Side::Mirror, *at, &point.objects).await? != mirror {
+                    return Err(format!("mirror {mirror} is gone with the restore point of {at}").into());
+                }
             } else if self.simulation.plan.has_mirrors() {
-                let has_arrived = async || self.check_point(victim, Side::Mirror, *at, &point.objects).await.map(|()| true);
-                self.until("the mirror has the restore point", has_arrived).await?;
-                point.is_mirrored = true;
+                let has_arrived = async || self.check_point(victim, Side::Mirror, *at, &point.objects).await.map(Some);
+                point.mirror = Some(self.until_some("the mirror has the restore point", has_arrived).await?);
             }
         }
         Ok(())
     }
 
-    async fn check_point(&self, victim: &Victim, side: Side, at: Timestamp, expected: &Objects) -> Attempt {
+    /// Returns the ID of the archive that has the point.
+    async fn check_point(&self, victim: &Victim, side: Side, at: Timestamp, expected: &Objects) -> Attempt<u64> {
         let restored = self.restore(victim, side, at).await?;
-        compare(&restored, expected)
-            .map_err(|difference| format!("in the {side:?}, the restore point of {at} {difference}").into())
+        compare(&restored.objects, expected).map_err(|difference| format!("in the {side:?}, the state of {at} {difference}"))?;
+        Ok(restored.archive)
     }
 
     pub(super) async fn return_to_oldest_point(&self, victim: &Victim, known: &KnownPoints) -> Attempt {
@@ -97,17 +130,19 @@ impl Operator<'_> {
         self.revoke(&device).await
     }
 
+    async fn list_of_points(&self, victim: &Victim) -> Attempt<RestorePointList> {
+        Ok(serde_json::from_value(self.get(&format!("archives/{}/restore-points", victim.archive)).await?)?)
+    }
+
     async fn listed_points(&self, victim: &Victim) -> Attempt<BTreeMap<Timestamp, RestorePoint>> {
-        let list: RestorePointList =
-            serde_json::from_value(self.get(&format!("archives/{}/restore-points", victim.archive)).await?)?;
         let mut points = BTreeMap::new();
-        for point in list.items {
+        for point in self.list_of_points(victim).await?.items {
             points.insert(timestamp("/at", &point.at)?, point);
         }
         Ok(points)
     }
 
-    async fn restore(&self, victim: &Victim, side: Side, at: Timestamp) -> Attempt<Objects> {
+    async fn restore(&self, victim: &Victim, side: Side, at: Timestamp) -> Attempt<Restored> {
         let request = match side {
             Side::Source => json!({ "at": rfc3339(at), "destination": DESTINATION }),
             Side::Mirror => json!({ "at": rfc3339(at), "destination": OFFSITE, "mirror": true }),
@@ -115,7 +150,7 @@ impl Operator<'_> {
         let reader = self.connect(victim, request).await?;
         let objects = reader.read_all().await?;
         self.revoke(&reader).await?;
-        Ok(objects)
+        Ok(Restored { archive: reader.archive, objects })
     }
 }
 
