@@ -24,16 +24,19 @@ use self::points::{KnownPoints, MONTHS, WEEKS};
 use super::{Attempt, Operator};
 use crate::plan::Side;
 use crate::runtime::random::{CERTAIN, RandomStream};
-use crate::system::fleet::AuthorityNode;
+use crate::system::fleet::{AuthorityNode, ProcessLocation};
 use crate::system::production::attempts::list;
 use crate::workload::{DESTINATION, OFFSITE};
 
 const WEEKS_OF_BACKUPS: u32 = 2;
 /// The first weekly points end meanwhile.
 const WEEKS_OF_ATTACK: u32 = 6;
+/// More than the trash lasts. The next backup also comes after the week that a clock 40 days ahead has given its point.
+const DAYS_AFTER_ATTACK: u32 = 42;
 const TRASH_SECONDS: u64 = 30 * DAY_MS / 1_000;
 /// The errors of wrong clocks: more than the trash and a weekly point last, and more than any point lasts.
 const WRONG_BY_DAYS: [i64; 6] = [0, 40, 40, 400, -40, -400];
+const BEYOND_LEDGER_DAYS: i64 = 440;
 /// The leader reviews the repositories several times within this, and the homes carry its terms out.
 const WRONG_FOR: Duration = Duration::from_secs(10);
 
@@ -65,7 +68,7 @@ impl Operator<'_> {
             self.accept_deletions(&victim).await;
             self.check_points(&victim, &mut known).await?;
         }
-        self.until_only_points_keep_objects(&victim).await?;
+        self.let_trash_expire(&victim).await?;
         self.check_points(&victim, &mut known).await?;
         self.return_to_oldest_point(&victim, &known).await?;
         self.back_up_next_week(&victim, &mut known, &mut rng).await
@@ -84,23 +87,42 @@ impl Operator<'_> {
         let servers = Vec::from_iter(self.fleet.storage_servers.iter().map(|server| &server.location));
         // The manual promises nothing if both sides are ahead at once.
         let wrong = if rng.happens(CERTAIN / 2) { &nodes } else { &servers };
-        let days = *rng.one_of(&WRONG_BY_DAYS);
-        for location in wrong {
-            self.simulation.trace.record("world", format_args!("the clock of {} is wrong by {days} days", location.host.name()));
-            location.host.clock().jump(days * DAY_MS as i64);
-        }
-        self.accept_clocks().await?;
+        self.make_clocks_wrong(wrong, *rng.one_of(&WRONG_BY_DAYS)).await?;
 
         let mut commands = self.simulation.random.stream(&format!("sequel/attack/commands/{}", rng.next_u64()));
         tokio::join!(biased; device.send_arbitrary_requests(rng), self.send_arbitrary_commands(victim, &mut commands));
         sleep(WRONG_FOR).await;
 
-        for location in wrong {
-            location.host.clock().correct(self.simulation.started_at);
-        }
-        self.accept_clocks().await?;
+        self.correct_clocks(wrong).await?;
         self.act(&format!("devices/{}/revoke-secret", victim.device)).await?;
         Ok(())
+    }
+
+    /// Without this, the points could restore only because nothing has expired. The ledger time can be ahead, and then follows no
+    /// smaller step of the clocks.
+    async fn let_trash_expire(&self, victim: &Victim) -> Attempt {
+        let nodes = Vec::from_iter(self.fleet.authority_nodes.iter().map(|node| &node.location));
+        self.accept_deletions(victim).await;
+        self.advance_days(DAYS_AFTER_ATTACK).await?;
+        self.make_clocks_wrong(&nodes, BEYOND_LEDGER_DAYS).await?;
+        self.until_only_points_keep_objects(victim).await?;
+        sleep(WRONG_FOR).await;
+        self.correct_clocks(&nodes).await
+    }
+
+    async fn make_clocks_wrong(&self, machines: &[&ProcessLocation], days: i64) -> Attempt {
+        for ProcessLocation { host, .. } in machines {
+            self.simulation.trace.record("world", format_args!("the clock of {} is wrong by {days} days", host.name()));
+            host.clock().jump(days * DAY_MS as i64);
+        }
+        self.accept_clocks().await
+    }
+
+    async fn correct_clocks(&self, machines: &[&ProcessLocation]) -> Attempt {
+        for ProcessLocation { host, .. } in machines {
+            host.clock().correct(self.simulation.started_at);
+        }
+        self.accept_clocks().await
     }
 
     async fn advance_days(&self, days: u32) -> Attempt {

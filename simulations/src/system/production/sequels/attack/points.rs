@@ -21,7 +21,7 @@ use crate::runtime::random::RandomStream;
 use crate::workload::{DESTINATION, OFFSITE};
 
 pub(super) const WEEKS: u64 = 4;
-pub(super) const MONTHS: u64 = 3;
+pub(super) const MONTHS: u64 = 4;
 /// Longer than the clocks of a fleet differ.
 const PAUSE: Duration = Duration::from_secs(60);
 
@@ -80,7 +80,6 @@ impl Operator<'_> {
         self.check_points(victim, known).await
     }
 
-    /// Without this, the points could restore only because the trash has never expired.
     pub(super) async fn until_only_points_keep_objects(&self, victim: &Victim) -> Attempt {
         let has_expired = async || Ok(self.list_of_points(victim).await?.bytes > 0);
         self.until("the first deletions have left the trash", has_expired).await
