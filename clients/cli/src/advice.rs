@@ -41,6 +41,7 @@ pub(crate) const SIGN_IN_REFUSED: &str = "sign_in_refused";
 pub(crate) const SECOND_FACTOR_REQUIRED: &str = "second_factor_required";
 pub(crate) const SINGLE_SIGN_ON_REFUSED: &str = "single_sign_on_refused";
 pub(crate) const UPGRADE_ACTIVE: &str = "upgrade_active";
+pub(crate) const TRASH_LOCKED: &str = "trash_locked";
 pub(crate) const USER_DISABLED: &str = "user_disabled";
 
 /// The refusals of a login. They say nothing about the saved token.

@@ -16,7 +16,10 @@ use bursar_wire::{
 
 use crate::{
     Console,
-    advice::{Advice, LAST_ADMINISTRATOR, LEVEL_REQUIRED, LOGIN_REFUSED, NOT_CONFIRMED, PLAN_STALE, ROLE_LOCKED, USER_DISABLED},
+    advice::{
+        Advice, LAST_ADMINISTRATOR, LEVEL_REQUIRED, LOGIN_REFUSED, NOT_CONFIRMED, PLAN_STALE, ROLE_LOCKED, TRASH_LOCKED,
+        USER_DISABLED,
+    },
     commands::object_kind,
     console::Style,
     flags,
@@ -331,6 +334,7 @@ fn next_after(node: &NodeUrl, problem: &Problem) -> Next {
         (USER_DISABLED, Some(user)) => return format!("bursar user edit {} --enable", user.id).into(),
         (LEVEL_REQUIRED, _) => return "bursar cluster raise-level".into(),
         (ROLE_LOCKED, Some(role)) => return format!("bursar role add NAME --copy-of {}", role.id).into(),
+        (TRASH_LOCKED, Some(destination)) => return format!("bursar destination restic id:{}", destination.id).into(),
         (NOT_CONFIRMED, _) => return "bursar login --sso".into(),
         (code::PROVIDER_UNREACHABLE, _) => return "bursar login --user NAME".into(),
         (code::PROVIDER_TEST_FAILED, _) => return "bursar identity-provider edit --help".into(),

@@ -22,7 +22,7 @@ use crate::specimens;
 
 /// The number of histories.
 const HISTORIES: u64 = 80;
-/// The number of further histories that are about archives, of those about repositories, and of those about mirrors.
+/// The number of further histories that are about archives, and of those about repositories, mirrors and safeguards.
 const ARCHIVE_HISTORIES: u64 = 20;
 /// The number of further histories that are about sites, and of those about upgrades, signing in and incidents.
 const FOCUSED_HISTORIES: u64 = 10;
@@ -57,6 +57,7 @@ fn run_histories(step: usize) -> Tally {
             Node::run(seed, History::with_archives(seed), &mut tally);
             Node::run(seed, History::with_repositories(seed), &mut tally);
             Node::run(seed, History::with_mirrors(seed), &mut tally);
+            Node::run(seed, History::with_safeguards(seed), &mut tally);
         }
         for seed in (0..FOCUSED_HISTORIES).step_by(step) {
             Node::run(seed, History::with_sites(seed), &mut tally);

@@ -811,7 +811,7 @@ catalogue! {
         cause: "A user has turned the lock of a destination off. It holds until the delay of the trash has passed.",
         effects: "Afterwards, one account can delete the backups of the destination at once.",
         remedy: &[
-            Step::manual("Check in the events who did it.").with("bursar event list"),
+            Step::manual("Check in the events who did it.").with("bursar event list --kind destination.trash_lock_set"),
             Step::checked(Check::Ended, "If it was not intended, revoke the tokens of that account, and turn the lock on again.")
                 .with("bursar destination restic DESTINATION --trash-lock on"),
         ],

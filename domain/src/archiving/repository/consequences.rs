@@ -106,6 +106,7 @@ pub(crate) fn record_consequences(draft: &mut Draft<'_>) {
     for event in draft.events() {
         touched.add(before, event);
     }
+    touched.all_archives |= touched.archives.iter().any(|id| has_left_its_device(before, draft.state(), *id));
     for server in &touched.servers {
         let row = draft.state().servers().get(*server).or_else(|| before.servers().get(*server));
         touched.destinations.extend(row.map(|row| row.destination));
@@ -129,6 +130,14 @@ pub(crate) fn record_consequences(draft: &mut Draft<'_>) {
     for store_point in store_points {
         alert::growth_changed(draft, store_point);
     }
+}
+
+/// Whether an active device no longer has an archive that it had. It then needs an earlier one again, if that is lost.
+fn has_left_its_device(before: &State, after: &State, id: ArchiveId) -> bool {
+    let Some(row) = before.archives().get(id) else { return false };
+    let belongs_to_device = |state: &State| archive::of_device(state, row.device).any(|other| other.id == id);
+    let is_active = after.devices().get(row.device).is_some_and(|device| !device.deactivated);
+    is_active && belongs_to_device(before) && !belongs_to_device(after)
 }
 
 fn locked_out_devices(state: &State) -> BTreeSet<DeviceId> {

@@ -112,8 +112,8 @@ impl Event {
             Self::RestorePointsDue { at } => write!(f, "restore points of {archive} end if their period was over at {at}"),
             Self::TrashEmptied => write!(f, "trash of {archive} emptied before the end of its delay"),
             Self::DelayOverridden => write!(f, "{archive} is purged before the end of the delay of its trash"),
-            Self::RollbackRequested { rollback } => write!(f, "{archive} is being rolled back to {}", rollback.to),
-            Self::RolledBack { to, .. } => write!(f, "{archive} rolled back to {to}"),
+            Self::RollbackRequested { rollback } => write!(f, "{archive} is being rolled back to {:#}", rollback.to),
+            Self::RolledBack { to, .. } => write!(f, "{archive} rolled back to {to:#}"),
         }
     }
 }

@@ -125,7 +125,10 @@ impl fmt::Display for Rejection {
                 write!(f, "{archive} has no state at {time:#}: it is only {latest:#}")
             }
             Self::OutsideTrash { archive, time, earliest, .. } => {
-                write!(f, "{archive} has no state at {time:#}: the earliest one is of {earliest:#}")
+                write!(
+                    f,
+                    "{archive} has no state at {time:#}: that is no restore point, and its trash reaches back to {earliest:#}"
+                )
             }
             Self::TrashDelay { archive, until } => write!(f, "the delay of the trash protects {archive} until {until}"),
             Self::ChangePending { archive } => {

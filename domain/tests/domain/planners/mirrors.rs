@@ -44,6 +44,11 @@ fn random_failbacks_keep_the_rules_of_mirrors() {
     assert!(check_histories(History::with_failbacks).contains("archive.failed_back"));
 }
 
+#[test]
+fn random_safeguards_keep_the_rules_of_mirrors() {
+    assert!(check_histories(History::with_safeguards).contains("destination.trash_lock_set"));
+}
+
 /// Returns the kinds of their events.
 fn check_histories(history_of: fn(u64) -> History) -> BTreeSet<&'static str> {
     let mut kinds = BTreeSet::new();
@@ -76,7 +81,7 @@ fn check_histories(history_of: fn(u64) -> History) -> BTreeSet<&'static str> {
     kinds
 }
 
-/// Without an operator, a mirror is deleted only together with its source, or while that is intact.
+/// Without an operator, a mirror is deleted only together with its source, while that is intact, or when it has outlived that by its own delay.
 fn assert_keeps_last_copies(before: &State, after: &State, events: &[Event], context: &str) {
     for event in events {
         let Event::Archive(archive::Event::DeletionRequested { archive, .. }) = event else { continue };
@@ -89,7 +94,9 @@ fn assert_keeps_last_copies(before: &State, after: &State, events: &[Event], con
                 && store_point::is_readable(after, source.home.store_point)
         };
         let is_spare = mirror::source_of(after, deleted).is_some_and(|it| it.status == Status::Deleting || is_intact(it));
-        assert!(is_spare, "{archive} may be the last copy: {context}");
+        let has_outlived_source = deleted.as_mirror.as_ref().is_some_and(|mirror| mirror.is_source_deleted)
+            && matches!(deleted.status, Status::Expired { until } if until <= after.time());
+        assert!(is_spare || has_outlived_source, "{archive} may be the last copy: {context}");
     }
 }
 

@@ -69,7 +69,9 @@ impl Export {
             let message = format!(
                 "The export can lack objects: {at} is no restore point, and the trash of this copy or of its source has expired since."
             );
-            return Err(Failure { details: damaged, ..Failure::new(Exit::Failed, message, check) });
+            // `check` does not notice a snapshot that is missing.
+            let snapshots = format!("restic -r {} snapshots", quoted_path(&self.out));
+            return Err(Failure { details: damaged, ..Failure::new(Exit::Failed, message, snapshots) });
         }
         if damaged.is_empty() {
             return Ok(());
