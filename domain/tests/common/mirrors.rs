@@ -77,8 +77,8 @@ pub(super) fn variants() -> Vec<Specimen> {
         "source": Role::Source => Role::Source,
         "rebuilding": Role::Rebuilding => Role::Rebuilding,
         "mirror": Role::Mirror => Role::Mirror,
-        "taking_back": Role::TakingBack { .. } => Role::TakingBack { seal: cursor(111) },
-        "handing_back": Role::HandingBack { .. } => Role::HandingBack { seal: cursor(111) },
+        "taking_back": Role::TakingBack => Role::TakingBack,
+        "handing_back": Role::HandingBack => Role::HandingBack,
     };
     fn obstacle(stored: &StoredRequest) -> &Obstacle {
         let Rejection::CannotPromote { obstacle, .. } = refusal(stored) else { panic!("another rejection") };
@@ -126,7 +126,9 @@ pub(super) fn objects() -> ObjectSummary {
 
 pub(super) fn link(role: Role) -> Link {
     let addresses = fleet::checked_facts().addresses;
-    let pairing = Pairing { role, partner: PARTNER, addresses, is_repository: true, reserve_percent: 5, defers_deletions: true };
+    let seal = matches!(role, Role::TakingBack | Role::HandingBack).then(|| cursor(111));
+    let pairing =
+        Pairing { role, partner: PARTNER, addresses, is_repository: true, reserve_percent: 5, defers_deletions: true, seal };
     Link { own: HOME, issued: cursor(301), fence: cursor(112), pairing: Some(pairing) }
 }
 

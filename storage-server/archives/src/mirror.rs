@@ -174,7 +174,7 @@ impl Mirrors {
     #[doc(hidden)]
     #[boxed]
     pub async fn store_link(&self, link: Link) -> Result<(), ArchiveRefusal> {
-        if let Some(Pairing { role: Role::HandingBack { seal }, .. }) = link.pairing {
+        if let Some(Pairing { role: Role::HandingBack, seal: Some(seal), .. }) = link.pairing {
             let hosted = self.0.host.store_point(link.own.store_point).filter(|hosted| hosted.is_online);
             let hosted = hosted.ok_or_else(|| self.0.host.offline_refusal(link.own.store_point))?;
             hosted.store.seal(link.own.copy, seal).await?;

@@ -41,6 +41,9 @@ pub struct Pairing {
     pub reserve_percent: u8,
     /// `true` while a merge can bring objects into a mirror that need those which the source has deleted.
     pub defers_deletions: bool,
+    /// The seal of the mirror in a [failback](super::failback). From feature level 7 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seal: Option<Generation>,
 }
 
 /// What the own copy is.
@@ -52,13 +55,9 @@ pub enum Role {
     Rebuilding,
     Mirror,
     /// A source that must take all objects of its mirror in a [failback](super::failback). From feature level 7 on, like the role below.
-    TakingBack {
-        seal: Generation,
-    },
+    TakingBack,
     /// The mirror in a failback. Its server seals it before it stores the link. It does not follow its source yet.
-    HandingBack {
-        seal: Generation,
-    },
+    HandingBack,
 }
 
 /// The latest link that was issued to the present home of an archive.
@@ -74,10 +73,15 @@ impl Pairing {
     fn of(state: &State, archive: &Archive) -> Option<Self> {
         let other = partner(state, archive)?;
         let partner = other.home;
-        let role = match archive.rebuilds_from() {
-            Some(_) => Role::Rebuilding,
-            None if archive.is_mirror() => archive.hands_back().map_or(Role::Mirror, |seal| Role::HandingBack { seal }),
-            None => other.hands_back().map_or(Role::Source, |seal| Role::TakingBack { seal }),
+        let is_rebuilding = archive.rebuilds_from().is_some();
+        let mirror = if archive.is_mirror() { archive } else { other };
+        let seal = mirror.hands_back().filter(|_| !is_rebuilding);
+        let role = match seal {
+            Some(_) if archive.is_mirror() => Role::HandingBack,
+            Some(_) => Role::TakingBack,
+            None if is_rebuilding => Role::Rebuilding,
+            None if archive.is_mirror() => Role::Mirror,
+            None => Role::Source,
         };
         Some(Self {
             role,
@@ -86,6 +90,7 @@ impl Pairing {
             is_repository: archive.repository.is_some(),
             reserve_percent: state.destinations().get(archive.destination)?.free_space.critical_percent,
             defers_deletions: role == Role::Mirror && unknown_copy::may_have_unmerged(state, archive),
+            seal,
         })
     }
 }

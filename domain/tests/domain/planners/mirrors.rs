@@ -118,7 +118,7 @@ fn assert_is_settled(fleet: &Fleet, failed_back: &BTreeSet<ArchiveGuid>, context
         let pairing = row.link.as_ref().and_then(|issued| issued.link.pairing.as_ref());
         assert_eq!(pairing.map(|it| it.partner), partner.map(|it| it.home), "the link of {id}: {context}");
         assert!(
-            pairing.is_none_or(|it| matches!(it.role, Role::Mirror | Role::HandingBack { .. }) == row.is_mirror()),
+            pairing.is_none_or(|it| matches!(it.role, Role::Mirror | Role::HandingBack) == row.is_mirror()),
             "the role of {id}: {context}"
         );
         if let Some(partner) = partner {

@@ -318,6 +318,7 @@ impl Fleet {
                 is_repository: true,
                 reserve_percent: 0,
                 defers_deletions: false,
+                seal: None,
             };
             let link = Link { own: self.archive(side).location, issued: self.cursor, fence: self.cursor, pairing: Some(pairing) };
             self.machine(side).process.links.store(link).await?;

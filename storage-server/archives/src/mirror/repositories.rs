@@ -92,8 +92,7 @@ impl Linked {
         let limits = Limits::of_transfer(self.hosted.quota, self.pairing.reserve_percent);
         let guard = Arc::new(move || own.check_may_write());
         let replica = Replica::begin(self.store(), self.copy(), limits).await;
-        let peer_role =
-            if matches!(self.pairing.role, Role::TakingBack { .. }) { PeerRole::Successor } else { PeerRole::Partner };
+        let peer_role = if self.pairing.role == Role::TakingBack { PeerRole::Successor } else { PeerRole::Partner };
         Replica { guard, peer_role, retention: self.retention(), ..replica }
     }
 

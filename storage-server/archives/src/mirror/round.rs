@@ -58,7 +58,7 @@ impl Round<'_> {
             mirrors.repair_and_report(copy).await;
         }
         match role {
-            Role::Mirror | Role::HandingBack { .. } if needs.check => mirrors.announce(copy).await.map(|()| Outcome::Done),
+            Role::Mirror | Role::HandingBack if needs.check => mirrors.announce(copy).await.map(|()| Outcome::Done),
             Role::Rebuilding if needs.pass => {
                 self.store.create(copy).await?;
                 mirrors.take_back(copy).await?;
@@ -66,7 +66,11 @@ impl Round<'_> {
                 mirrors.0.host.report_mirror(copy, mirror::Report::Rebuilt);
                 Ok(Outcome::Rebuilt)
             }
-            Role::TakingBack { seal } if needs.pass => {
+            Role::TakingBack if needs.pass => {
+                // The failback can have ended since the start of the round.
+                let link = mirrors.link(copy);
+                let pairing = link.as_ref().and_then(|link| link.pairing.as_ref()).filter(|pairing| pairing.role == role);
+                let Some(seal) = pairing.and_then(|pairing| pairing.seal) else { return Ok(Outcome::Done) };
                 // The device can have stored an object in the other copy after it has deleted it here.
                 self.store.record_removals(copy, false).await?;
                 mirrors.take_back(copy).await?;
@@ -81,9 +85,7 @@ impl Round<'_> {
                 () = self.window_closed() => Ok(Outcome::WindowClosed),
                 outcome = self.pass() => outcome,
             },
-            Role::Source | Role::Rebuilding | Role::Mirror | Role::TakingBack { .. } | Role::HandingBack { .. } => {
-                Ok(Outcome::Done)
-            }
+            Role::Source | Role::Rebuilding | Role::Mirror | Role::TakingBack | Role::HandingBack => Ok(Outcome::Done),
         }
     }
 

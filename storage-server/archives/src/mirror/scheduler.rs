@@ -208,8 +208,8 @@ impl Scheduler<'_> {
         let activity = self.active.get_mut(&copy)?;
         let mut needs = activity.needs(has_damage);
         match pairing {
-            Some((Role::Rebuilding | Role::TakingBack { .. }, _)) => (needs.check, needs.pass) = (false, true),
-            Some((Role::Mirror | Role::HandingBack { .. }, _)) | None => needs.pass = false,
+            Some((Role::Rebuilding | Role::TakingBack, _)) => (needs.check, needs.pass) = (false, true),
+            Some((Role::Mirror | Role::HandingBack, _)) | None => needs.pass = false,
             Some((Role::Source, _)) => {}
         }
         if needs.pass && !needs.check && self.transfers >= TRANSFERS_MAX {
@@ -293,7 +293,7 @@ impl Scheduler<'_> {
         // A restored ledger can lack the last report, and each epoch begins with a check.
         let must_repeat =
             (needs.check && outcome.is_ok() && role == Role::Source) || matches!(outcome, Ok(Outcome::TakenBack(_)));
-        let is_mirror = matches!(role, Role::Mirror | Role::HandingBack { .. });
+        let is_mirror = matches!(role, Role::Mirror | Role::HandingBack);
         if !is_mirror && (activity.progress != before || must_repeat) {
             self.report(copy);
         }

@@ -150,7 +150,7 @@ impl Linked {
 
     /// Only the data for a mirror has a rate limit. A home that is damaged or lost needs its objects at once.
     async fn next_chunk(&self, outgoing: &mut Outgoing) -> Result<Option<Vec<Piece>>, ArchiveRefusal> {
-        if matches!(self.pairing.role, Role::Mirror | Role::HandingBack { .. }) {
+        if matches!(self.pairing.role, Role::Mirror | Role::HandingBack) {
             return outgoing.next().await;
         }
         let (pacer, rate) = (&self.mirrors.0.pacer, self.mirrors.0.host.mirror_rate());

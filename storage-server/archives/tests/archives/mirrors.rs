@@ -29,7 +29,7 @@ const fn with_guid(location: Location, guid: u8) -> Location {
 fn link(own: Location, role: Role, partner: Location, is_repository: bool) -> Link {
     let primary = Address::parse("address", &address(partner.server).to_string()).unwrap();
     let addresses = Addresses { primary, secondary: None, ports: Ports { peer: 4283, transfer: 4286 } };
-    let pairing = Pairing { role, partner, addresses, is_repository, reserve_percent: 0, defers_deletions: false };
+    let pairing = Pairing { role, partner, addresses, is_repository, reserve_percent: 0, defers_deletions: false, seal: None };
     Link { own, issued: generation(6), fence: ROUTE.to.copy.generation, pairing: Some(pairing) }
 }
 

@@ -93,9 +93,10 @@ rules! {
         ]);
         start(&mut fleet);
         when(&fleet, ADMINISTRATOR, Fleet::failback(ARCHIVE)).then([]);
-        let Role::HandingBack { seal } = pairing(&fleet, MIRROR).role else { panic!("another role") };
+        assert_eq!([ARCHIVE, MIRROR].map(|id| pairing(&fleet, id).role), [Role::TakingBack, Role::HandingBack]);
+        let seal = pairing(&fleet, MIRROR).seal.expect("a seal");
         assert!(former_fence <= seal && seal < terms(&fleet, MIRROR).fence);
-        assert_eq!(pairing(&fleet, ARCHIVE).role, Role::TakingBack { seal });
+        assert_eq!(pairing(&fleet, ARCHIVE).seal, Some(seal));
 
         fleet.catch_up(ARCHIVE, None);
         assert_eq!(health(&fleet).0, Phase::Behind);

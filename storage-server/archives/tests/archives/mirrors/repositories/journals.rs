@@ -293,7 +293,7 @@ async fn rollback_of_a_stale_home_hides_no_backup_of_its_successor() {
     sites.mirror.terms.store(terms(MIRROR, Access::Backup)).await.unwrap();
     let snapshot = put(&sites.mirror, Snapshots, "during-the-outage", 10).await;
     source.disk.store.roll_back(&terms(HOME, Access::Backup), before_the_outage, source.clock.now().plus_ms(10)).await.unwrap();
-    source.links.store(link(HOME, Role::TakingBack { seal: generation(7) }, MIRROR, true)).await.unwrap();
+    source.links.store(link(HOME, Role::TakingBack, MIRROR, true)).await.unwrap();
 
     source.mirrors.take_back(HOME.copy).await.unwrap();
 
