@@ -68,11 +68,6 @@ impl Touched {
             Event::Device(device::Event::Deactivated { .. } | device::Event::Removed { .. }) => {
                 self.all_archives |= lockout::firing_alert(before).is_some()
             }
-            Event::Archive(archive::Event::Placed { .. } | archive::Event::Adopted { .. })
-                if lockout::firing_alert(before).is_some() =>
-            {
-                self.all_archives = true
-            }
             Event::Destination(destination::Event::ResticSettingsSet { destination, .. }) => {
                 self.destinations.insert(*destination);
             }
@@ -106,7 +101,7 @@ pub(crate) fn record_consequences(draft: &mut Draft<'_>) {
     for event in draft.events() {
         touched.add(before, event);
     }
-    touched.all_archives |= touched.archives.iter().any(|id| has_left_its_device(before, draft.state(), *id));
+    touched.all_archives |= touched.archives.iter().any(|id| may_affect_lost_archives(before, draft.state(), *id));
     for server in &touched.servers {
         let row = draft.state().servers().get(*server).or_else(|| before.servers().get(*server));
         touched.destinations.extend(row.map(|row| row.destination));
@@ -132,12 +127,19 @@ pub(crate) fn record_consequences(draft: &mut Draft<'_>) {
     }
 }
 
-/// Whether an active device no longer has an archive that it had. It then needs an earlier one again, if that is lost.
-fn has_left_its_device(before: &State, after: &State, id: ArchiveId) -> bool {
-    let Some(row) = before.archives().get(id) else { return false };
+/// A device needs a lost archive exactly while it has no other one in the destination. So an archive that the device gets can end
+/// a lockout, and one that it loses can begin one.
+fn may_affect_lost_archives(before: &State, after: &State, id: ArchiveId) -> bool {
+    let Some(row) = after.archives().get(id).or_else(|| before.archives().get(id)) else { return false };
     let belongs_to_device = |state: &State| archive::of_device(state, row.device).any(|other| other.id == id);
-    let is_active = after.devices().get(row.device).is_some_and(|device| !device.deactivated);
-    is_active && belongs_to_device(before) && !belongs_to_device(after)
+    if belongs_to_device(before) == belongs_to_device(after) {
+        return false;
+    }
+    if belongs_to_device(after) {
+        lockout::firing_alert(before).is_some()
+    } else {
+        after.devices().get(row.device).is_some_and(|device| !device.deactivated)
+    }
 }
 
 fn locked_out_devices(state: &State) -> BTreeSet<DeviceId> {

@@ -353,6 +353,23 @@ fn abandoned_disk_locks_out_until_the_device_starts_again() {
 }
 
 #[test]
+fn device_needs_its_lost_archive_again_after_a_purge() {
+    let mut fleet = two_laptops();
+    let device = fleet.archive(FIRST).device;
+    fleet.set_condition(StorePointId(1), MISSING);
+    fleet.run(ADMINISTRATOR, store_point::Command::Abandon { store_point: StorePointId(1) });
+    fleet.settle();
+    fleet.run(ADMINISTRATOR, fleet.issuance(Holder::Device(device), StorePointId(2), Access::Backup));
+    fleet.settle();
+    fleet.set_damage(ArchiveId(3), Some(archive::Damage::Missing));
+    assert_eq!(locked_out(&fleet), "");
+
+    fleet.run(ADMINISTRATOR, Fleet::on_repository(ArchiveId(3), repository::Command::PurgeWithoutDelay));
+
+    assert_eq!(locked_out(&fleet), "laptop-1");
+}
+
+#[test]
 fn restart_with_a_dead_disk_leaves_the_runs_unknown() {
     let mut fleet = lost_home(1);
     fleet.report(ServerId(1), Report::Client(ClientReport::LocksKnown { store_point: StorePointId(1), are_known: false }));
