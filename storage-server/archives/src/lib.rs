@@ -48,8 +48,8 @@ pub use merge::merge;
 pub use mirror::{LinkFiles, MirrorHost, Mirrors, Repaired};
 pub use own_files::{Issued, OwnFiles};
 pub use repository::{
-    Chunks, Contents, DamagedFile, Entry, ExportError, Exported, Repositories, RepositoryHost, RollbackEffect, Snapshots,
-    TermsFiles, Visit, export, has_damaged_journal, has_expired_since,
+    CheckedExport, Chunks, Contents, DamagedFile, Entry, ExportError, Exported, Repositories, RepositoryHost, RollbackEffect,
+    Snapshots, TermsFiles, Visit, export, export_checked,
 };
 pub use scrub::{Scrub, ScrubHost, ScrubPosition};
 pub use service::{ArchiveService, Host, HostedStorePoint};

@@ -32,7 +32,7 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 pub use damaged_file::DamagedFile;
-pub use export::{ExportError, Exported, export, has_damaged_journal, has_expired_since};
+pub use export::{CheckedExport, ExportError, Exported, export, export_checked};
 pub(crate) use quota::Session;
 pub(crate) use runs::STALE_AFTER_MS;
 pub(crate) use snapshots::SnapshotsRequest;

@@ -22,6 +22,17 @@ pub struct Exported {
     pub damaged: Vec<ObjectKey>,
 }
 
+/// An export, with the reasons for which it can differ from the repository.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct CheckedExport {
+    pub exported: Exported,
+    /// The journal does not tell for all files whether they are in the trash.
+    pub has_damaged_journal: bool,
+    /// Objects that the repository had at the chosen time can have expired.
+    pub has_expired: bool,
+}
+
 #[derive(Debug, thiserror::Error)]
 pub enum ExportError {
     #[error("it has no objects of restic. Name the directory of one archive: it has a file `label` that names its device")]
@@ -36,7 +47,23 @@ pub enum ExportError {
 
 /// Writes the repository as it was `at` a time, or else as it is, into the empty directory `out`. Every object is verified.
 pub fn export(copy: &dyn Folder, at: Option<Timestamp>, out: &dyn Folder) -> Result<Exported, ExportError> {
-    let state = read_state(copy).map_err(ExportError::Read)?;
+    Ok(export_checked(copy, at, out)?.exported)
+}
+
+/// Like [`export`].
+#[doc(hidden)]
+pub fn export_checked(copy: &dyn Folder, at: Option<Timestamp>, out: &dyn Folder) -> Result<CheckedExport, ExportError> {
+    let Contents { mut state, has_gaps, .. } = read_records(copy).map_err(ExportError::Read)?;
+    add_unrecorded_files(copy, &mut state, has_gaps).map_err(ExportError::Read)?;
+    let expiry = Expiry { horizon: state.horizon(), points: state.restore_points() };
+    Ok(CheckedExport {
+        exported: write_repository(copy, &state, at, out)?,
+        has_damaged_journal: has_gaps,
+        has_expired: at.is_some_and(|at| !expiry.has_state_at(at)),
+    })
+}
+
+fn write_repository(copy: &dyn Folder, state: &State, at: Option<Timestamp>, out: &dyn Folder) -> Result<Exported, ExportError> {
     let mut objects = BTreeMap::new();
     for object in state.catalogue().all().filter(|object| object.is_shared() && object.is_visible(at)) {
         objects.entry(object.key()).or_insert(object);
@@ -64,19 +91,6 @@ pub fn export(copy: &dyn Folder, at: Option<Timestamp>, out: &dyn Folder) -> Res
     Ok(exported)
 }
 
-/// Whether [`export`] cannot tell for all files whether they are in the trash.
-#[doc(hidden)]
-pub fn has_damaged_journal(copy: &dyn Folder) -> bool {
-    read_records(copy).is_ok_and(|contents| contents.has_gaps)
-}
-
-/// Whether objects that the repository had at a time can have expired, so that [`export`] would lack them.
-#[doc(hidden)]
-pub fn has_expired_since(copy: &dyn Folder, time: Timestamp) -> bool {
-    let has_expired = |state: State| !Expiry { horizon: state.horizon(), points: state.restore_points() }.has_state_at(time);
-    read_records(copy).is_ok_and(|contents| has_expired(contents.state))
-}
-
 fn read_records(copy: &dyn Folder) -> io::Result<Contents> {
     let is_journal = RecordFile::has_journal(copy)?;
     let mut contents = match RecordFile::own(copy, is_journal).read() {
@@ -89,9 +103,8 @@ fn read_records(copy: &dyn Folder) -> io::Result<Contents> {
 }
 
 /// The records also name the objects whose files have vanished. The files that they lack are added, as a server would do.
-fn read_state(copy: &dyn Folder) -> io::Result<State> {
+fn add_unrecorded_files(copy: &dyn Folder, state: &mut State, has_gaps: bool) -> io::Result<()> {
     let mut sections = Sections::of(copy)?;
-    let Contents { mut state, has_gaps, .. } = read_records(copy)?;
     let is_unrecorded = |file: &Stored| state.catalogue().get(*file).is_none();
     let change =
         |file: Stored| state.change_of(file.name(), Entry::without_hash(0), Some(state.periods_of_unrecorded(file, has_gaps)));
@@ -100,7 +113,7 @@ fn read_state(copy: &dyn Folder) -> io::Result<State> {
         changes.extend(section.names.iter().filter_map(Stored::parse).filter(is_unrecorded).map(change));
     }
     changes.iter().for_each(|change| state.apply(change));
-    Ok(state)
+    Ok(())
 }
 
 /// The directory of an object in restic's layout, unless that is `out`, and the name of its file.

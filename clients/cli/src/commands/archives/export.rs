@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use bursar_archives::{ExportError, Exported, export, has_damaged_journal, has_expired_since};
+use bursar_archives::{CheckedExport, ExportError, Exported, export_checked};
 use bursar_net::{DiskVolumes, Folder, Volumes, shell::quoted_path};
 use bursar_wire::{sizes, times::timestamp, wording::counted};
 use clap::Args;
@@ -50,22 +50,23 @@ impl Export {
             return Err(Failure::usage(format!("{} is not empty.", self.out.display()), list(&self.out)));
         }
         let at = self.at.and_then(|time| timestamp("", &time).ok());
-        let Exported { objects, bytes, damaged } = export(&*copy, at, &*open(&self.out)?).map_err(|error| {
+        let checked = export_checked(&*copy, at, &*open(&self.out)?).map_err(|error| {
             let _stays_unless_empty = is_new.then(|| fs::remove_dir(&self.out));
             let concerned = if matches!(error, ExportError::Write(_)) { &self.out } else { &self.copy };
             Failure::new(Exit::Failed, format!("Cannot export {}: {error}.", self.copy.display()), list(concerned))
         })?;
+        let CheckedExport { exported: Exported { objects, bytes, damaged }, has_damaged_journal, has_expired } = checked;
         let (damaged, check): (Vec<_>, _) =
             (damaged.iter().map(ToString::to_string).collect(), format!("restic -r {} check", quoted_path(&self.out)));
         console.line(&match format {
             Format::Json => output::json(&json!({ "objects": objects, "bytes": bytes, "damaged": damaged })),
             Format::Table => format!("exported {} ({}); next: {check}", counted(objects, "object"), sizes::display(bytes)),
         })?;
-        if has_damaged_journal(&*copy) {
+        if has_damaged_journal {
             let message = "The journal of the copy is damaged, so the export can lack objects, and can have deleted ones.";
             return Err(Failure { details: damaged, ..Failure::new(Exit::Failed, message, check) });
         }
-        if let Some(at) = at.filter(|at| has_expired_since(&*copy, *at)) {
+        if let Some(at) = at.filter(|_| has_expired) {
             let message = format!(
                 "The export can lack objects: {at} is no restore point, and the trash of this copy or of its source has expired since."
             );

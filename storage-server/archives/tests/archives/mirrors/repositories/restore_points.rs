@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use bursar_archives::has_expired_since;
+use bursar_archives::export_checked;
 use bursar_domain::{
     archive::DAY_MS,
     repository::{ExpiryRules, RestorePolicy},
@@ -28,6 +28,11 @@ async fn expire(server: &Server, location: Location, restore_policy: RestorePoli
 
 async fn points_of(server: &Server, terms: &Terms) -> Vec<Timestamp> {
     server.disk.store.restore_points(terms).await.unwrap().points.iter().map(|kept| kept.point.at).collect()
+}
+
+async fn initialize(server: &Server, configuration: &'static str) {
+    let put = RepositoryOperation::Put { key: ObjectKey::CONFIG, size: None };
+    execute(server, put, Some(Bytes::from(configuration))).await.unwrap();
 }
 
 /// A backup that a device deletes. Returns 40 days later, with the objects of its restore point.
@@ -79,8 +84,7 @@ async fn weeks_pass_while_the_times_of_changes_stand_still() {
 async fn mirror_follows_a_repository_that_is_initialized_again() {
     let sites = with_journals().await;
     for contents in ["first", "second"] {
-        let initialize = RepositoryOperation::Put { key: ObjectKey::CONFIG, size: None };
-        execute(&sites.source, initialize, Some(Bytes::from(contents))).await.unwrap();
+        initialize(&sites.source, contents).await;
         mirror(&sites).await;
         delete(&sites.source, ObjectKey::CONFIG).await;
         mirror(&sites).await;
@@ -89,16 +93,43 @@ async fn mirror_follows_a_repository_that_is_initialized_again() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn mirror_does_not_follow_an_unrelated_repository() {
+    let mut sites = with_journals().await;
+    let empty = sites.source.disk.snapshot();
+    initialize(&sites.source, "first").await;
+    put(&sites.source, Snapshots, "of-the-first", 10).await;
+    mirror(&sites).await;
+    let mirrored = objects(&sites.mirror);
+    sites.source.disk.roll_back(&empty);
+    lose_duplicate_inventories(&mut sites.source);
+    initialize(&sites.source, "second").await;
+    for name in ["a", "longer", "history"] {
+        put(&sites.source, Snapshots, name, 10).await;
+    }
+
+    let followed = sites.send().await;
+    let taken_back = sites.source.mirrors.take_back(HOME.copy).await;
+
+    assert!(!followed.is_ok_and(is_equal));
+    assert!(taken_back.unwrap_err().to_string().contains("different restic repositories"));
+    assert_eq!(objects(&sites.mirror), mirrored);
+}
+
+#[tokio::test(start_paused = true)]
 async fn export_knows_which_times_are_complete() {
     let sites = with_journals().await;
+    initialize(&sites.source, "configuration").await;
     deleted_backup(&sites).await;
     let terms = expire(&sites.source, HOME, RestorePolicy::INITIAL).await;
     let point = points_of(&sites.source, &terms).await[0];
     let copy = DiskVolumes.open(&sites.source.disk.path(&HOME.copy.to_string())).unwrap();
 
-    let times = [point, point.plus_ms(1), sites.source.clock.now()];
+    let has_expired = |time| {
+        let out = tempfile::tempdir().unwrap();
+        export_checked(&*copy, Some(time), &*DiskVolumes.open(out.path()).unwrap()).unwrap().has_expired
+    };
 
-    assert_eq!(times.map(|time| has_expired_since(&*copy, time)), [false, true, false]);
+    assert_eq!([point, point.plus_ms(1), sites.source.clock.now()].map(has_expired), [false, true, false]);
 }
 
 #[tokio::test(start_paused = true)]
