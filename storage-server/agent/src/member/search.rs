@@ -45,6 +45,8 @@ pub(super) struct Search {
     entropy: Arc<dyn Entropy>,
     /// The last node that was tried.
     last: Option<Target>,
+    /// The node of the last connection. It differs from the target if that has led to a node that the server did not know yet.
+    last_reached: Option<Target>,
     /// The node to try next, out of turn.
     preferred: Option<AuthorityNodeId>,
     /// Number of failed attempts since the last success.
@@ -82,6 +84,7 @@ impl Search {
             fleet_projection,
             entropy,
             last: None,
+            last_reached: None,
             preferred: None,
             failed_attempts: 0,
             last_error: None,
@@ -111,6 +114,7 @@ impl Search {
                 (node, Ok(link)) => {
                     // The aborted attempts do not count: their nodes are tried next.
                     self.last = Some(node);
+                    self.last_reached = Some(Target::Node(AuthorityNodeId(link.peer.member.id)));
                     self.failed_attempts -= attempts.len();
                     return Ok(link);
                 }
@@ -207,7 +211,10 @@ impl Search {
         self.failed_attempts += 1;
         let nodes = self.targets();
         let preferred = self.preferred.take().map(Target::Node).filter(|node| nodes.contains_key(node));
-        let in_turn = || match self.last {
+        // If the server has learned of that node since, it must not return to it before it has tried the others.
+        let is_replaced = self.last.is_some_and(|last| !nodes.contains_key(&last));
+        let last = self.last_reached.take().filter(|_| is_replaced).or(self.last);
+        let in_turn = || match last {
             Some(last) => nodes.range(last..).map(|(node, _)| *node).find(|node| *node > last),
             None => nodes.keys().nth(self.random_below(nodes.len() as u64) as usize).copied(),
         };

@@ -52,6 +52,28 @@ async fn server_connects_to_successors_of_all_known_nodes() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn server_leaves_a_failing_successor_for_another_node() {
+    let (cluster, machine) = adopted(&[2]).await;
+    let mut successor = cluster.member(Member::authority(3), StoreId([0; 16]), control_of(2)).await;
+    let mut other = cluster.node(4).await;
+    let _running = machine.run().await;
+    let mut fleet = fleet(&[2, 4]);
+    let addresses = fleet.authority.remove(&AuthorityNodeId(2)).unwrap();
+    fleet.authority.insert(AuthorityNodeId(3), addresses);
+    let (mut feed, _) = successor.follower().await;
+    feed.send(full_copy(10, &fleet)).await;
+    let mut control = successor.control_connection().await;
+    control.heartbeat_at(at(10)).await;
+
+    drop(control);
+
+    tokio::select! {
+        _ = other.control_connection() => {}
+        _ = successor.control_connection() => panic!("the server has returned to the same node"),
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn server_accepts_its_removal_from_a_successor() {
     let (cluster, machine) = adopted(&[2]).await;
     let successor = cluster.member(Member::authority(3), StoreId([0; 16]), control_of(2)).await;
