@@ -14,7 +14,7 @@ use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use bursar_net::{HttpClient, HttpRequest, HttpResponse};
 use ring::signature::{Ed25519KeyPair, KeyPair};
 use serde_json::{Value, json};
-use tokio::time::sleep;
+use tokio::{sync::oneshot, time::sleep};
 
 pub const ISSUER: &str = "https://provider.invalid";
 pub const CLIENT_ID: &str = "bursar";
@@ -22,6 +22,7 @@ pub const CLIENT_SECRET: &str = "Tr8mKc3XwB6nLq1ZdH9vGs4Y";
 /// All refresh tokens begin with it.
 pub const REFRESH_TOKEN: &str = "Wp2fNe7UyA5jRb0MxC8kDt3Q";
 const LATENCY: Duration = Duration::from_millis(20);
+const SLOW_RESPONSE: Duration = Duration::from_secs(1);
 /// In 2100. The provider has no clock.
 const EXPIRY: u64 = 4_102_444_800;
 
@@ -39,11 +40,20 @@ pub struct Directory {
     /// The subject of each unused refresh token.
     refresh_tokens: BTreeMap<String, String>,
     responses: u64,
+    /// See [`IdentityProvider::slow_refresh`].
+    slow_refresh: Option<oneshot::Sender<()>>,
 }
 
 impl IdentityProvider {
     pub fn directory(&self) -> MutexGuard<'_, Directory> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns when the next refresh token has been used. The response with its replacement follows a second later.
+    pub(crate) async fn slow_refresh(&self) {
+        let (used, is_used) = oneshot::channel();
+        self.directory().slow_refresh = Some(used);
+        let _replaced_by_a_later_call = is_used.await;
     }
 
     /// Lets a person sign in at the URL of an authorization request. Returns the state and the code for the callback.
@@ -92,6 +102,18 @@ impl Directory {
 impl HttpClient for IdentityProvider {
     async fn request(&self, request: HttpRequest<'_>) -> Result<HttpResponse, String> {
         sleep(LATENCY).await;
+        let is_refresh = request.form.iter().any(|(name, _)| *name == "refresh_token");
+        let response = self.respond(&request);
+        let slow_refresh = self.directory().slow_refresh.take_if(|_| is_refresh);
+        if slow_refresh.is_some_and(|used| used.send(()).is_ok()) {
+            sleep(SLOW_RESPONSE).await;
+        }
+        response
+    }
+}
+
+impl IdentityProvider {
+    fn respond(&self, request: &HttpRequest<'_>) -> Result<HttpResponse, String> {
         let mut directory = self.directory();
         let (status, body) = match request.url.strip_prefix(ISSUER) {
             _ if directory.is_down => return Err("connection refused".to_owned()),

@@ -1,4 +1,7 @@
 //! A task of the leader: asks identity providers whether their users may stay signed in, and in which groups they are now.
+//!
+//! A refresh token may work only once. So a node finishes the confirmations that it has begun even if it loses the leadership, and
+//! forwards their results. The new leader waits for those before it begins.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,10 +20,10 @@ use bursar_macros::boxed;
 use bursar_net::{ClusterKey, TaskSet};
 use bursar_oidc::{Parts, Provider};
 use bursar_protocol::cluster_key_at;
-use bursar_raft::{Consistency, Node, Proposed, internal_submission};
+use bursar_raft::{Consistency, Node, internal_submission};
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
-use tracing::warn;
+use tracing::{debug, warn};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const LEDGER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -28,6 +31,8 @@ const LEDGER_TIMEOUT: Duration = Duration::from_secs(10);
 const CONCURRENCY: usize = 8;
 /// The longest time between two probes of a provider, and for which it can fail without an alert.
 const PATIENCE_MAX: Duration = Duration::from_secs(60);
+/// The longest time for which a new leader waits for the results of the former one. It is more than a request to a provider takes.
+const HANDOVER_MAX: Duration = Duration::from_secs(7);
 
 #[derive(Clone)]
 pub(crate) struct Confirmer {
@@ -53,13 +58,9 @@ struct Attempt {
 }
 
 impl Confirmer {
+    /// One task for each provider, so that a slow one delays only its own users.
     #[boxed]
     pub(crate) async fn run(&self) -> Infallible {
-        self.node.while_leading(|| self.lead()).await
-    }
-
-    /// One task for each provider, so that a slow one delays only its own users.
-    async fn lead(&self) -> Infallible {
         let (mut tasks, mut served) = (TaskSet::new(), BTreeSet::new());
         loop {
             sleep(CHECK_INTERVAL).await;
@@ -75,8 +76,16 @@ impl Confirmer {
         let mut retries = Retries::new();
         let mut succeeded_at = Instant::now();
         let mut failing_since = None;
-        while let Some(provider) = { self.node.latest().identity_providers().get(id).cloned() } {
+        let mut last_term = None;
+        loop {
+            let term = self.node.wait_for_leadership().await;
+            let Some(provider) = self.node.latest().identity_providers().get(id).cloned() else { return };
             let confirmation = Duration::from_millis(provider.configuration.confirmation_ms());
+            if last_term.replace(term) != Some(term) {
+                failing_since = None;
+                sleep((confirmation / 6).min(HANDOVER_MAX)).await;
+                continue;
+            }
             let patience = (confirmation / 3).min(PATIENCE_MAX);
             let is_probe_due = provider.failure.is_some() || succeeded_at.elapsed() >= patience;
             match self.round(&provider, &mut retries, is_probe_due).await {
@@ -163,7 +172,8 @@ impl Confirmer {
     async fn submit(&self, object: ObjectRef, command: Command) {
         let submission =
             internal_submission(Actor::AuthorityNode(self.node.id()), self.node.latest().revision(), object, command.into());
-        while self.node.propose(&submission, LEDGER_TIMEOUT).await == Proposed::Undecided {
+        while let Err(error) = self.node.submit(submission.clone(), Instant::now() + LEDGER_TIMEOUT).await {
+            debug!(command = %submission.command, %error, "proposal not decided, retrying");
             sleep(CHECK_INTERVAL).await;
         }
     }

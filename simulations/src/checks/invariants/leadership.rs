@@ -84,9 +84,10 @@ impl Leadership {
         let term_led_by =
             |node: usize| statuses[node].as_ref().filter(|status| status.role == RaftRole::Leader).map(|status| status.term);
 
+        let is_asked_to_transfer = fleet.transfer_requested_at().is_some_and(|at| at.elapsed() < SETTLED_AFTER);
         let must_stay = |leader| {
             let is_calm = self.calm_majorities(&voters, SETTLED_AFTER).any(|calm| calm.contains(&leader));
-            is_calm && !self.may_transfer(leader, &voters, state, nodes)
+            is_calm && !is_asked_to_transfer && !self.may_transfer(leader, &voters, state, nodes)
         };
         self.stable = match self.stable.filter(|(leader, _)| must_stay(*leader)) {
             Some((leader, term)) if term_led_by(leader) != Some(term) => {

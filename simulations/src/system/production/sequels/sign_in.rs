@@ -10,7 +10,7 @@ use bursar_wire::single_sign_on::{AuthorizationResult, PendingAuthorization};
 use bursar_wire::tokens::IssuedToken;
 use futures_util::future::join_all;
 use serde_json::{Value, json};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{Attempt, Operator, id_in};
 use crate::faults::nemesis::run_fault;
@@ -53,6 +53,7 @@ impl Operator<'_> {
         let issued: IssuedToken = session.post("tokens", &json!({ "name": "script" }), Change::default()).await?.json()?;
         let token = self.client_with(issued.secret);
         let read = async || token.get("users", &ReadQuery::default()).await;
+        self.transfer_leadership_during_refresh().await?;
         sleep(2 * CONFIRMATION).await;
         self.until("the token is confirmed", async || Ok(read().await.map(|_| true)?)).await?;
 
@@ -116,6 +117,15 @@ impl Operator<'_> {
         require(false).await?;
         sign_in(with("code", Value::Null)).await?;
         self.client.delete(&format!("users/{user}"), Change::default()).await?;
+        Ok(())
+    }
+
+    /// Only the former leader then has the new refresh token.
+    async fn transfer_leadership_during_refresh(&self) -> Attempt {
+        let refresh = self.fleet.receivers.identity_provider.slow_refresh();
+        timeout(3 * CONFIRMATION, refresh).await.map_err(|_| "the leader does not confirm the user")?;
+        *self.fleet.transfer_requested_at() = Some(Instant::now());
+        let _refused_without_another_voter = self.post("cluster/transfer-leadership", json!({})).await;
         Ok(())
     }
 
