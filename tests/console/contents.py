@@ -196,6 +196,20 @@ def delete_all_backups(fleet, device):
     wait_for("the held trash", lambda: fleet.get(f"archives/{issued['archive']['id']}")["repository"]["trash_held"])
 
 
+def back_up_without_lock(fleet, issued):
+    """After a promotion, that suspends the credential."""
+    authorities = fleet.folder / "restic-ca.crt"
+    authorities.write_text(issued["ca_certificates"])
+    url = f"{issued['repository_url'].removeprefix('rest:')}data/{hashlib.sha256(b'pack').hexdigest()}"
+
+    def is_suspended():
+        requests.post(url, data=b"pack", verify=authorities, timeout=TIMEOUT_SECONDS)
+        credentials = fleet.items(f"archives/{issued['archive']['id']}/credentials")
+        return any(each.get("locked_out") == "suspended" for each in credentials)
+
+    wait_for("the suspension", is_suspended)
+
+
 def lose_pack(fleet, device):
     """Stores a pack in the repository of a device, removes its file, and has the server notice that."""
     issued = fleet.post(f"devices/{device}/credentials", destination=MAIN)

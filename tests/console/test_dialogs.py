@@ -370,6 +370,11 @@ def repository_cases(fleet):
     now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + 1))
     wait_for("the next second", lambda: time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()) >= now)
     yield Case("roll-back-archive?id=1", {"to": now}, **issued)
+
+    fleet.post("cluster/certificates/rotate-ca")
+    wait_for("the new certificates", lambda: count_former_certificates(fleet) == 0, timeout=2 * TIMEOUT_SECONDS)
+    fleet.post("cluster/certificates/retire-ca")
+    yield Case("retire-device-ca")
     fleet.post("devices/1/deactivate")
     yield Case("purge-archive-without-delay?id=1")
 
@@ -381,7 +386,8 @@ def mirror_cases(fleet):
     yield Case(f"edit-mirror?id={MAIN}", {"target": offsite, **settings})
     yield Case(f"edit-mirror?id={MAIN}", {"rate_bytes_per_second": "", "window": ""})
 
-    archives = [fleet.post("devices", name=name, destination=MAIN)["archive"] for name in ("first", "second")]
+    credentials = [fleet.post("devices", name=name, destination=MAIN) for name in ("first", "second")]
+    archives = [credential["archive"] for credential in credentials]
     for archive in archives:
         contents.wait_for_mirror(fleet, archive["id"])
     issued = {"clock": ["issued_at"], "random": ["guid", "copy", "secret", "issued", "terms", "link"]}
@@ -392,6 +398,8 @@ def mirror_cases(fleet):
     for store_point in {archive["home"]["store_point"] for archive in archives}:
         contents.lose_disk(fleet, store_point)
     yield Case(f"promote-archive?id={archives[0]['id']}", {"store_point": spare}, **issued)
+    contents.back_up_without_lock(fleet, credentials[0])
+    yield Case(f"resume-credentials?id={archives[0]['id']}", random=[*issued["random"], "at"])
     yield Case(f"promote-archive?id={archives[1]['id']}", {"in_place": True}, **issued)
     contents.return_disk(fleet, archives[1]["home"]["store_point"])
     wait_for("the return of the home", lambda: not fleet.get(f"archives/{archives[1]['id']}")["superseded"])
@@ -414,17 +422,17 @@ def all_cases(fleet, receivers):
     yield from device_cases(fleet)
     yield from settings_cases(fleet)
     yield from server_cases(fleet)
-
-    def count_former_certificates():
-        certificates = fleet.get("cluster/certificates")
-        return sum(each["ca"] != certificates["ca"] for each in certificates["machines"])
-
-    wait_for("the new certificates", lambda: count_former_certificates() == 1, timeout=2 * TIMEOUT_SECONDS)
+    wait_for("the new certificates", lambda: count_former_certificates(fleet) == 1, timeout=2 * TIMEOUT_SECONDS)
     yield Case("retire-ca", {"leave_behind": [1]})
     yield Case("renew-certificates", {"machine": "server-1"})
     yield from member_cases(fleet)
     yield Case("renew-certificates")
     yield Case(f"transfer-leadership?id={3 - fleet.leader.id}")
+
+
+def count_former_certificates(fleet):
+    certificates = fleet.get("cluster/certificates")
+    return sum(each["ca"] != certificates["ca"] for each in certificates["machines"])
 
 
 def toggle(*values):
