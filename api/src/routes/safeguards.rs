@@ -67,10 +67,10 @@ fn shortened_points(
     let mut archives = BTreeSet::new();
     let mut shortened = 0;
     let mut ended = 0;
-    for (archive, point) in repository::points_shortened_by(state, destination, policy) {
+    for (archive, kept) in repository::points_shortened_by(state, destination, policy) {
         archives.insert(archive);
         shortened += 1;
-        ended += u64::from(!policy.keeps(point, now));
+        ended += u64::from(kept.end(policy) <= Some(now));
     }
     if archives.is_empty() {
         return None;

@@ -44,7 +44,7 @@ pub(super) const RESTORE_POLICY: RestorePolicy = RestorePolicy { weeks: 8, month
 
 pub(super) fn kept_points() -> KeptPoints {
     let point = RestorePoint { at: NOW, is_weekly: true, is_monthly: false, clock: None };
-    KeptPoints { points: vec![KeptPoint { point, snapshots: 300 }], bytes: 1 << 33 }
+    KeptPoints { points: vec![KeptPoint { point, snapshots: 300, reported_late: None }], bytes: 1 << 33 }
 }
 
 pub(super) fn variants() -> Vec<Specimen> {

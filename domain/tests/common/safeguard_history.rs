@@ -23,7 +23,7 @@ pub fn commands() -> Vec<(Actor, Command)> {
     let home = fleet.archive(id).home;
     let terms_of = |fleet: &Fleet| fleet.repository(id).terms.clone().expect("terms");
     let point = RestorePoint { at: Timestamp(1_000), is_weekly: true, is_monthly: true, clock: None };
-    let kept = KeptPoints { points: vec![KeptPoint { point, snapshots: 3 }], bytes: 70_000 };
+    let kept = KeptPoints { points: vec![KeptPoint { point, snapshots: 3, reported_late: None }], bytes: 70_000 };
     fleet.report(home.server, Report::RestorePoints { copy: home.copy, terms: terms_of(&fleet).issued, kept: kept.clone() });
     fleet.report_usage(id, Usage { last_deletion: Some(Timestamp(2_000)), trash_snapshots: Some(1), ..Usage::EMPTY });
     fleet.run(Fleet::LEADER, archive::Command::Review { archives: vec![id], at: Timestamp::LAST_WRITABLE });

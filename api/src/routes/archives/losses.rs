@@ -42,7 +42,7 @@ pub(super) fn of_purge(state: &State, id: ArchiveId, records: &[Record]) -> Vec<
 fn mirror_warning(state: &State, mirror: &Archive, records: &[Record]) -> Warning {
     let destination = NamedObject::of(state, mirror.destination.into());
     let policy = repository::RestorePolicy::of(state, mirror.destination);
-    let last_point = repository::restorable_points(state, mirror).iter().filter_map(|kept| policy.end_of(kept.point)).max();
+    let last_point = repository::restorable_points(state, mirror).iter().filter_map(|kept| kept.end(policy)).max();
     let kept_until = records.iter().find_map(|record| match record.event {
         Event::Archive(archive::Event::Mirror { archive, event: mirror::Event::SourceDeleted { until } })
             if archive == mirror.id =>

@@ -17,7 +17,7 @@ use crate::{
     time::Timestamp,
 };
 
-use super::{DestinationSettings, Event, RestorePoint, RestorePolicy, TrashLock, emit, existing, lock, remaining_points};
+use super::{DestinationSettings, Event, KeptPoint, RestorePolicy, TrashLock, emit, existing, lock, remaining_points};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DeletionCause {
@@ -79,7 +79,7 @@ impl DeletionPlan {
         }
     }
 
-    fn note_if_early(&mut self, state: &State, archive: &Archive, is_in_delay: bool, points: &[RestorePoint]) {
+    fn note_if_early(&mut self, state: &State, archive: &Archive, is_in_delay: bool, points: &[KeptPoint]) {
         let cause = match points.len() {
             _ if is_in_delay => "before the end of its delay".to_owned(),
             0 => return,
@@ -141,7 +141,7 @@ pub(crate) fn must_outlast_its_period(state: &State, archive: &Archive) -> bool 
 }
 
 /// The points for which an archive stays. Without a lock, a mirror needs none that its intact source keeps.
-fn needed_points(state: &State, archive: &Archive) -> Vec<RestorePoint> {
+fn needed_points(state: &State, archive: &Archive) -> Vec<KeptPoint> {
     if !has_data(state, archive) {
         return Vec::new();
     }
@@ -149,7 +149,7 @@ fn needed_points(state: &State, archive: &Archive) -> Vec<RestorePoint> {
     let is_spare = !mirror::may_be_last_copy(state, archive) && !TrashLock::of(state, archive.destination).holds();
     if let Some(source) = mirror::source_of(state, archive).filter(|source| is_spare && source.status.is_stored()) {
         let of_source = remaining_points(state, source);
-        points.retain(|point| !of_source.contains(point));
+        points.retain(|kept| of_source.iter().all(|other| other.point != kept.point));
     }
     points
 }
@@ -157,7 +157,7 @@ fn needed_points(state: &State, archive: &Archive) -> Vec<RestorePoint> {
 /// When the last restore point ends for which an archive stays.
 pub(crate) fn end_of_needed_points(state: &State, archive: &Archive) -> Option<Timestamp> {
     let policy = RestorePolicy::of(state, archive.destination);
-    needed_points(state, archive).into_iter().filter_map(|point| policy.end_of(point)).max()
+    needed_points(state, archive).into_iter().filter_map(|kept| kept.end(policy)).max()
 }
 
 /// Until when the delay protects a whole archive from a purge. `None` for other formats.

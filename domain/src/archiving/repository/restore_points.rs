@@ -17,6 +17,7 @@ use crate::{
     decision::{Outcome, Reply},
     destination,
     draft::Draft,
+    mirror,
     nouns::{ArchiveId, DestinationId},
     rejection::{Rejection, check_count, check_range},
     state::State,
@@ -34,6 +35,8 @@ const MONTHS_MAX: u16 = 120;
 pub const RESTORE_POINTS_MAX: usize = 500;
 /// After this time, a home that has kept a point by its own clock is asked again.
 const RETRY_MS: u64 = DAY_MS;
+/// See [`KeptPoint::reported_late`].
+const LATE_MS: u64 = DAY_MS;
 
 /// How long a destination keeps the restore points of each kind. 0 keeps none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,6 +65,10 @@ pub struct RestorePoint {
 pub struct KeptPoint {
     pub point: RestorePoint,
     pub snapshots: u64,
+    /// Only the ledger sets it: the time of the first report, if that came long after the time of the point. The clock of the home can
+    /// have been behind, so the period counts from here.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reported_late: Option<Timestamp>,
 }
 
 /// The restore points of one copy.
@@ -80,7 +87,7 @@ pub struct KeptPoints {
 pub struct RestorePoints {
     /// As the home has last reported them.
     pub kept: KeptPoints,
-    /// The last time at which the leader has found points whose period was over.
+    /// The time in the last order to end points.
     pub due_at: Timestamp,
     /// Whether the home has yet to report which of those it has ended.
     pub are_ending: bool,
@@ -148,7 +155,18 @@ impl RestorePoint {
     }
 }
 
+impl KeptPoint {
+    /// `None` if the policy keeps no point of its kind.
+    pub fn end(self, policy: RestorePolicy) -> Option<Timestamp> {
+        policy.end_of(RestorePoint { at: self.reported_late.unwrap_or(self.point.at), ..self.point })
+    }
+}
+
 impl KeptPoints {
+    fn find(&self, point: RestorePoint) -> Option<&KeptPoint> {
+        self.points.iter().find(|kept| kept.point == point)
+    }
+
     pub(crate) fn is_default(&self) -> bool {
         *self == Self::default()
     }
@@ -177,10 +195,10 @@ pub fn restorable_points(state: &State, archive: &Archive) -> Vec<KeptPoint> {
 }
 
 /// The points that an archive may still have on its disk, with those that its home has been told to end.
-pub(crate) fn remaining_points(state: &State, archive: &Archive) -> Vec<RestorePoint> {
+pub(crate) fn remaining_points(state: &State, archive: &Archive) -> Vec<KeptPoint> {
     let policy = RestorePolicy::of(state, archive.destination);
     let kept = archive.repository.iter().flat_map(|repository| &repository.restore_points.kept.points);
-    kept.map(|kept| kept.point).filter(|point| policy.end_of(*point).is_some()).collect()
+    kept.filter(|kept| kept.end(policy).is_some()).copied().collect()
 }
 
 /// The points in a destination that another policy would end earlier, with their archives. That includes those whose period is
@@ -189,30 +207,50 @@ pub fn points_shortened_by(
     state: &State,
     destination: DestinationId,
     policy: RestorePolicy,
-) -> impl Iterator<Item = (ArchiveId, RestorePoint)> {
+) -> impl Iterator<Item = (ArchiveId, KeptPoint)> {
     let present = RestorePolicy::of(state, destination);
     let archives = archive::repositories(state).filter(move |archive| archive.destination == destination);
-    let points = archives.flat_map(move |archive| remaining_points(state, archive).into_iter().map(|point| (archive.id, point)));
-    points.filter(move |(_, point)| policy.end_of(*point) < present.end_of(*point))
+    let points = archives.flat_map(move |archive| remaining_points(state, archive).into_iter().map(|kept| (archive.id, kept)));
+    points.filter(move |(_, kept)| kept.end(policy) < kept.end(present))
 }
 
-/// Whether the leader must tell the home to end points.
-pub(super) fn are_due(state: &State, archive: &Archive, repository: &Repository, now: Timestamp) -> bool {
+/// The time up to which the leader must tell the home to end points, if any are due.
+pub(super) fn due_time(state: &State, archive: &Archive, repository: &Repository, now: Timestamp) -> Option<Timestamp> {
     let policy = RestorePolicy::of(state, archive.destination);
     let known = &repository.restore_points;
+    // The home goes by the times of the points, so the order must stop before a late one whose period is not over.
+    let mut due_at = now;
+    for kept in known.kept.points.iter().filter(|kept| kept.end(policy) > Some(now)) {
+        let end_at_home = policy.end_of(kept.point).unwrap_or(now);
+        due_at = due_at.min(Timestamp(end_at_home.0 - 1));
+    }
     // The clocks of the authority can have been ahead.
-    let may_repeat = now.0.abs_diff(known.due_at.0) >= RETRY_MS;
+    let may_repeat = due_at.0.abs_diff(known.due_at.0) >= RETRY_MS;
     let mut ends = known.kept.points.iter().filter_map(|kept| policy.end_of(kept.point));
-    ends.any(|end| end <= now && (end > known.due_at || may_repeat)) && terms::can_order(state, archive, repository)
+    let is_due = ends.any(|end| end <= due_at && (end > known.due_at || may_repeat));
+    (is_due && terms::can_order(state, archive, repository)).then_some(due_at)
 }
 
 /// Ignores a report that the home has made under other terms than the latest. Their receipt has the points, too.
-pub(crate) fn record_restore_points(draft: &mut Draft<'_>, id: ArchiveId, terms: Cursor, kept: &KeptPoints) {
-    let Some((_, repository)) = find(draft.state(), id) else { return };
+pub(crate) fn record_restore_points(draft: &mut Draft<'_>, id: ArchiveId, terms: Cursor, reported: &KeptPoints) {
+    let now = draft.now();
+    let state = draft.state();
+    let Some((archive, repository)) = find(state, id) else { return };
     let is_current = repository.terms.as_ref().is_some_and(|latest| latest.issued == terms);
-    let is_valid = check_count("points", kept.points.len(), RESTORE_POINTS_MAX as u32).is_ok();
-    if is_current && is_valid && repository.restore_points.kept != *kept {
-        emit(draft, id, Event::RestorePointsReported { kept: kept.clone() });
+    if !is_current || check_count("points", reported.points.len(), RESTORE_POINTS_MAX as u32).is_err() {
+        return;
+    }
+    let own = &repository.restore_points.kept;
+    let partner = mirror::partner(state, archive).and_then(|partner| partner.repository.as_deref());
+    let mut kept = reported.clone();
+    for KeptPoint { point, reported_late, .. } in &mut kept.points {
+        *reported_late = match own.find(*point).or_else(|| partner?.restore_points.kept.find(*point)) {
+            Some(known) => known.reported_late,
+            None => (now > point.at.plus_ms(LATE_MS)).then_some(now),
+        };
+    }
+    if kept != *own {
+        emit(draft, id, Event::RestorePointsReported { kept });
     }
 }
 

@@ -50,18 +50,6 @@ fn rejection(fleet: &mut Fleet, command: archive::Command) -> Rejection {
 }
 
 #[test]
-fn alert_fires_whenever_points_have_no_room() {
-    let mut fleet = Fleet::at_level(Level::SEVENTH, 2, 1);
-    fleet.add_repository(HOME);
-    let home = fleet.state().archives().get(ARCHIVE).expect("the archive").home;
-    for (objects, has_room) in [(4_000_000, true), (4_001_000, false), (5_000_000, false)] {
-        fleet.report(home.server, Report::Size { copy: home.copy, size: archive::Size { bytes: 1, objects } });
-        assert_eq!(bursar_domain::repository::RestorePoint::has_room(objects), has_room);
-        assert_eq!(fleet.state().alerts().iter().any(|alert| alert.is_firing()), !has_room);
-    }
-}
-
-#[test]
 fn seventh_level_raises_the_limit_of_objects() {
     let mut fleet = Fleet::at_level(Level::SIXTH, 2, 1);
     fleet.add_repository(HOME);

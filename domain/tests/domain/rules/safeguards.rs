@@ -48,20 +48,24 @@ impl Vault {
         };
         for id in [ARCHIVE, MIRROR] {
             vault.fleet.report_usage(id, Usage { last_deletion: Some(time), trash_bytes: 1, ..Usage::EMPTY });
-            let report = vault.report_of(id);
-            vault.fleet.report(vault.fleet.archive(id).home.server, report);
+            vault.report_point(id);
         }
         vault
     }
 
     fn kept(&self, id: ArchiveId) -> KeptPoints {
-        let point = KeptPoint { point: self.point, snapshots: 1 };
+        let point = KeptPoint { point: self.point, snapshots: 1, reported_late: None };
         KeptPoints { points: Vec::from_iter((!self.ended.contains(&id)).then_some(point)), bytes: 0 }
     }
 
     fn report_of(&self, id: ArchiveId) -> Report {
         let terms = self.fleet.repository(id).terms.as_ref().expect("terms");
         Report::RestorePoints { copy: terms.home.copy, terms: terms.issued, kept: self.kept(id) }
+    }
+
+    fn report_point(&mut self, id: ArchiveId) {
+        let report = self.report_of(id);
+        self.fleet.report(self.fleet.archive(id).home.server, report);
     }
 
     fn run(&mut self, command: impl Into<bursar_domain::Command>) {
@@ -177,6 +181,18 @@ fn week_that_a_wrong_clock_has_shown_gets_its_point() {
 }
 
 #[test]
+fn alert_fires_whenever_points_have_no_room() {
+    let mut fleet = Fleet::at_level(Level::SEVENTH, 2, 1);
+    fleet.add_repository(StorePointId(1));
+    let home = fleet.state().archives().get(ARCHIVE).expect("the archive").home;
+    for (objects, has_room) in [(4_000_000, true), (4_001_000, false), (5_000_000, false)] {
+        fleet.report(home.server, Report::Size { copy: home.copy, size: archive::Size { bytes: 1, objects } });
+        assert_eq!(RestorePoint::has_room(objects), has_room);
+        assert_eq!(fleet.state().alerts().iter().any(|alert| alert.is_firing()), !has_room);
+    }
+}
+
+#[test]
 fn point_outlasts_the_trash_and_ends_by_age() {
     let mut vault = Vault::new();
     vault.fleet.report_usage(ARCHIVE, Usage { last_deletion: Some(vault.time.plus_ms(10)), ..Usage::EMPTY });
@@ -189,6 +205,21 @@ fn point_outlasts_the_trash_and_ends_by_age() {
 
     assert_eq!([ARCHIVE, MIRROR].map(|id| vault.has_point(id)), [false; 2]);
     when(&vault.fleet, ADMINISTRATOR, roll_back(vault.point.at)).refused("outside_trash");
+}
+
+#[test]
+fn point_from_a_clock_that_is_behind_lasts_its_whole_period() {
+    let mut vault = Vault::new();
+    vault.point.at = Timestamp(vault.time.0 - 100 * DAY_MS);
+    vault.report_point(ARCHIVE);
+    // The mirror takes the age from its source.
+    vault.pass_days(10);
+    vault.report_point(MIRROR);
+
+    vault.pass_days(175);
+    assert_eq!([ARCHIVE, MIRROR].map(|id| vault.has_point(id)), [true; 2]);
+    vault.pass_days(2);
+    assert_eq!([ARCHIVE, MIRROR].map(|id| vault.has_point(id)), [false; 2]);
 }
 
 #[test]

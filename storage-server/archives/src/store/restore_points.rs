@@ -44,7 +44,8 @@ impl LockedCopy<'_> {
     pub(crate) fn kept_points(&self, terms: &Terms) -> KeptPoints {
         let expiry = self.state.expiry(terms);
         let newest = &expiry.points[expiry.points.len().saturating_sub(RESTORE_POINTS_MAX)..];
-        let mut points = Vec::from_iter(newest.iter().map(|point| KeptPoint { point: *point, snapshots: 0 }));
+        let mut points =
+            Vec::from_iter(newest.iter().map(|point| KeptPoint { point: *point, snapshots: 0, reported_late: None }));
         for snapshot in self.catalogue().of_kind(ObjectKind::Snapshots) {
             for kept in &mut points {
                 kept.snapshots += u64::from(snapshot.is_visible(Some(kept.point.at)));

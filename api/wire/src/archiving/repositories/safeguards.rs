@@ -46,8 +46,9 @@ impl RestorePointList {
     pub fn of(state: &State, archive: &Archive) -> Self {
         let policy = repository::RestorePolicy::of(state, archive.destination);
         let mut items = Vec::new();
-        for repository::KeptPoint { point, snapshots } in repository::restorable_points(state, archive) {
-            let ends_at = rfc3339(policy.end_of(point).unwrap_or(point.at));
+        for kept in repository::restorable_points(state, archive) {
+            let repository::KeptPoint { point, snapshots, .. } = kept;
+            let ends_at = rfc3339(kept.end(policy).unwrap_or(point.at));
             items.push(RestorePoint {
                 at: rfc3339(point.at),
                 snapshots,

@@ -22,7 +22,9 @@ pub(in crate::pages) async fn section(context: &Context, archive: &Archive) -> R
         .numeric()
         .column("Ends", |point| Cell::time(&point.ends_at))
         .buttons(|point| Vec::from_iter(can_roll_back.then(|| ROLL_BACK.on(archive.id).with("point", &point.at))))
-        .when_empty("None. The next backup makes one, if the destination keeps restore points.");
+        .when_empty(
+            "None. The next backup makes one, if the destination keeps them and the repository is not near its limit of objects.",
+        );
     let cost = format!("They take {} beyond the repository and its trash.", sizes::display(points.bytes));
     Ok(Some(Section::new("restore-points", "Restore points").table(table).text((points.bytes > 0).then(|| Cell::text(cost)))))
 }
