@@ -72,7 +72,8 @@ pub use reports::ClientReport;
 pub(crate) use reports::record_client_report;
 #[doc(hidden)]
 pub use restore_points::{
-    KeptPoint, KeptPoints, RESTORE_POINTS_MAX, RestorePoint, RestorePoints, RestorePolicy, points_shortened_by, restorable_points,
+    KeptPoint, KeptPoints, LatePoints, RESTORE_POINTS_MAX, RestorePoint, RestorePoints, RestorePolicy, points_shortened_by,
+    restorable_points,
 };
 pub(crate) use restore_points::{record_restore_points, remaining_points, set_restore_policy};
 pub(crate) use restriction::fence_runs;
@@ -528,10 +529,7 @@ fn apply(repository: &mut Repository, event: &Event, now: Timestamp) {
         }
         Event::ExpiryDeferred { horizon, batch } => trash.defer(*horizon, *batch),
         Event::RestorePointsReported { kept } => repository.restore_points.kept = kept.clone(),
-        Event::RestorePointsDue { at } => {
-            repository.restore_points.due_at = *at;
-            repository.restore_points.are_ending = true;
-        }
+        Event::RestorePointsDue { at } => repository.restore_points.order_end(*at),
         Event::Measured { usage, batch } => {
             if usage.last_snapshot != repository.usage.last_snapshot {
                 repository.last_backup_at = usage.last_snapshot.map(|arrival| arrival.min(now));

@@ -25,6 +25,8 @@ pub fn commands() -> Vec<(Actor, Command)> {
     let point = RestorePoint { at: Timestamp(1_000), is_weekly: true, is_monthly: true, clock: None };
     let kept = KeptPoints { points: vec![KeptPoint { point, snapshots: 3, reported_late: None }], bytes: 70_000 };
     fleet.report(home.server, Report::RestorePoints { copy: home.copy, terms: terms_of(&fleet).issued, kept: kept.clone() });
+    // The report is late, and its time is ahead of this one.
+    fleet.run(Fleet::LEADER, archive::Command::Review { archives: vec![id], at: Timestamp(2_000) });
     fleet.report_usage(id, Usage { last_deletion: Some(Timestamp(2_000)), trash_snapshots: Some(1), ..Usage::EMPTY });
     fleet.run(Fleet::LEADER, archive::Command::Review { archives: vec![id], at: Timestamp::LAST_WRITABLE });
     let terms = terms_of(&fleet);

@@ -31,7 +31,7 @@ const LEDGER_TIMEOUT: Duration = Duration::from_secs(10);
 const CONCURRENCY: usize = 8;
 /// The longest time between two probes of a provider, and for which it can fail without an alert.
 const PATIENCE_MAX: Duration = Duration::from_secs(60);
-/// The longest time for which a new leader waits for the results of the former one. It is more than a request to a provider takes.
+/// The longest time for which a new leader waits for the results of the former one. It exceeds the timeout of the request for new tokens.
 const HANDOVER_MAX: Duration = Duration::from_secs(7);
 
 #[derive(Clone)]

@@ -71,6 +71,15 @@ pub struct KeptPoint {
     pub reported_late: Option<Timestamp>,
 }
 
+/// The times of the oldest and the newest point that was [reported late](KeptPoint::reported_late), and whose period is not over.
+/// Such points follow each other, so the terms need no list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LatePoints {
+    pub oldest: Timestamp,
+    pub newest: Timestamp,
+}
+
 /// The restore points of one copy.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -87,7 +96,7 @@ pub struct KeptPoints {
 pub struct RestorePoints {
     /// As the home has last reported them.
     pub kept: KeptPoints,
-    /// The time in the last order to end points.
+    /// The last time at which the leader has found points whose period was over.
     pub due_at: Timestamp,
     /// Whether the home has yet to report which of those it has ended.
     pub are_ending: bool,
@@ -158,7 +167,8 @@ impl RestorePoint {
 impl KeptPoint {
     /// `None` if the policy keeps no point of its kind.
     pub fn end(self, policy: RestorePolicy) -> Option<Timestamp> {
-        policy.end_of(RestorePoint { at: self.reported_late.unwrap_or(self.point.at), ..self.point })
+        let start = self.point.at.max(self.reported_late.unwrap_or_default());
+        policy.end_of(RestorePoint { at: start, ..self.point })
     }
 }
 
@@ -180,6 +190,21 @@ impl RestorePoints {
         *self == Self::NONE
     }
 
+    /// Also moves back the times of reports, for the case that the ledger time is ahead of the leader's clock.
+    pub(super) fn order_end(&mut self, at: Timestamp) {
+        self.due_at = at;
+        self.are_ending = true;
+        for kept in &mut self.kept.points {
+            kept.reported_late = kept.reported_late.min(Some(at));
+        }
+    }
+
+    pub(super) fn late_points(&self, policy: RestorePolicy) -> Option<LatePoints> {
+        let late = self.kept.points.iter().filter(|kept| kept.reported_late.is_some() && kept.end(policy) > Some(self.due_at));
+        let times = late.map(|kept| kept.point.at);
+        Some(LatePoints { oldest: times.clone().min()?, newest: times.max()? })
+    }
+
     /// The time in the terms. See [`ExpiryRules::points_due_at`](super::ExpiryRules::points_due_at).
     pub(super) const fn ordered_end(&self) -> Timestamp {
         if self.are_ending { self.due_at } else { Timestamp(0) }
@@ -191,7 +216,7 @@ pub fn restorable_points(state: &State, archive: &Archive) -> Vec<KeptPoint> {
     let Some(repository) = &archive.repository else { return Vec::new() };
     let policy = RestorePolicy::of(state, archive.destination);
     let known = &repository.restore_points;
-    known.kept.points.iter().filter(|kept| policy.keeps(kept.point, known.ordered_end())).copied().collect()
+    known.kept.points.iter().filter(|kept| kept.end(policy) > Some(known.ordered_end())).copied().collect()
 }
 
 /// The points that an archive may still have on its disk, with those that its home has been told to end.
@@ -214,21 +239,17 @@ pub fn points_shortened_by(
     points.filter(move |(_, kept)| kept.end(policy) < kept.end(present))
 }
 
-/// The time up to which the leader must tell the home to end points, if any are due.
-pub(super) fn due_time(state: &State, archive: &Archive, repository: &Repository, now: Timestamp) -> Option<Timestamp> {
+/// Whether the leader must tell the home to end points.
+pub(super) fn are_due(state: &State, archive: &Archive, repository: &Repository, now: Timestamp) -> bool {
     let policy = RestorePolicy::of(state, archive.destination);
     let known = &repository.restore_points;
-    // The home goes by the times of the points, so the order must stop before a late one whose period is not over.
-    let mut due_at = now;
-    for kept in known.kept.points.iter().filter(|kept| kept.end(policy) > Some(now)) {
-        let end_at_home = policy.end_of(kept.point).unwrap_or(now);
-        due_at = due_at.min(Timestamp(end_at_home.0 - 1));
-    }
     // The clocks of the authority can have been ahead.
-    let may_repeat = due_at.0.abs_diff(known.due_at.0) >= RETRY_MS;
-    let mut ends = known.kept.points.iter().filter_map(|kept| policy.end_of(kept.point));
-    let is_due = ends.any(|end| end <= due_at && (end > known.due_at || may_repeat));
-    (is_due && terms::can_order(state, archive, repository)).then_some(due_at)
+    let may_repeat = now.0.abs_diff(known.due_at.0) >= RETRY_MS;
+    let is_due = |kept: &KeptPoint| {
+        let is_over = kept.end(policy).is_some_and(|end| end <= now && (end > known.due_at || may_repeat));
+        is_over || kept.reported_late.is_some_and(|reported| correction::is_ahead(reported, now))
+    };
+    known.kept.points.iter().any(is_due) && terms::can_order(state, archive, repository)
 }
 
 /// Ignores a report that the home has made under other terms than the latest. Their receipt has the points, too.
@@ -242,11 +263,14 @@ pub(crate) fn record_restore_points(draft: &mut Draft<'_>, id: ArchiveId, terms:
     }
     let own = &repository.restore_points.kept;
     let partner = mirror::partner(state, archive).and_then(|partner| partner.repository.as_deref());
+    let policy = RestorePolicy::of(state, archive.destination);
+    // After a move, the home also reports the marks of points that have ended.
+    let has_ended = |point: RestorePoint| point.clock.is_none() && !policy.keeps(point, repository.restore_points.due_at);
     let mut kept = reported.clone();
     for KeptPoint { point, reported_late, .. } in &mut kept.points {
         *reported_late = match own.find(*point).or_else(|| partner?.restore_points.kept.find(*point)) {
             Some(known) => known.reported_late,
-            None => (now > point.at.plus_ms(LATE_MS)).then_some(now),
+            None => (now > point.at.plus_ms(LATE_MS) && !has_ended(*point)).then_some(now),
         };
     }
     if kept != *own {

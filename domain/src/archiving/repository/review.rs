@@ -29,7 +29,7 @@ pub fn due_for_review(state: &State, now: Timestamp) -> impl Iterator<Item = Arc
             || repository.awaits_receipt || *has_room.entry(server).or_insert_with(|| terms::has_room(state, server));
         overdue(state, archive, repository, now) != repository.overdue
             || due_horizon(state, archive, repository, now).is_some()
-            || due_time_of_points(state, archive, repository, now).is_some()
+            || are_points_due(state, archive, repository, now)
             || correction::is_due(state, archive, repository, now)
             || (terms::are_outdated(state, archive, repository) && can_issue())
     };
@@ -48,8 +48,8 @@ pub(crate) fn review(draft: &mut Draft<'_>, archives: &[ArchiveId], at: Timestam
         }
         update_overdue(draft, id, now, Some(Severity::Critical));
         let state = draft.state();
-        if let Some(at) = find(state, id).and_then(|(archive, repository)| due_time_of_points(state, archive, repository, now)) {
-            emit(draft, id, Event::RestorePointsDue { at });
+        if find(state, id).is_some_and(|(archive, repository)| are_points_due(state, archive, repository, now)) {
+            emit(draft, id, Event::RestorePointsDue { at: now });
             reissue_terms(draft, id);
         }
         refresh_terms(draft, id);
@@ -62,8 +62,8 @@ fn due_horizon(state: &State, archive: &Archive, repository: &Repository, now: T
     repository.trash.due_horizon(now).filter(|_| may_expire(state, archive, repository))
 }
 
-fn due_time_of_points(state: &State, archive: &Archive, repository: &Repository, now: Timestamp) -> Option<Timestamp> {
-    restore_points::due_time(state, archive, repository, now).filter(|_| may_expire(state, archive, repository))
+fn are_points_due(state: &State, archive: &Archive, repository: &Repository, now: Timestamp) -> bool {
+    restore_points::are_due(state, archive, repository, now) && may_expire(state, archive, repository)
 }
 
 /// Neither the trash nor a restore point expires while it may be needed.

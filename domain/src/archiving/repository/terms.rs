@@ -21,9 +21,9 @@ use crate::{
 };
 
 use super::{
-    Acceptance, Batch, Correction, Credential, DestinationSettings, Event, KeptPoints, Loss, Repository, RestorePoint,
-    RestorePolicy, Restriction, Rollback, correction, credentials, emit, find, loss, next_cursor, record_restore_points,
-    restriction,
+    Acceptance, Batch, Correction, Credential, DestinationSettings, Event, KeptPoints, LatePoints, Loss, Repository,
+    RestorePoint, RestorePolicy, Restriction, Rollback, correction, credentials, emit, find, loss, next_cursor,
+    record_restore_points, restriction,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,6 +77,9 @@ pub struct ExpiryRules {
     pub points_due_at: Timestamp,
     /// Set if time alone has moved the horizon, and the home has not confirmed that.
     pub new_expiry: Option<NewExpiry>,
+    /// These stay although their period is over by their own times.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub late_points: Option<LatePoints>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,10 +91,12 @@ pub struct NewExpiry {
 }
 
 impl ExpiryRules {
-    pub const NONE: Self = Self { restore_policy: RestorePolicy::NONE, points_due_at: Timestamp(0), new_expiry: None };
+    pub const NONE: Self =
+        Self { restore_policy: RestorePolicy::NONE, points_due_at: Timestamp(0), new_expiry: None, late_points: None };
 
     pub fn keeps(self, point: RestorePoint) -> bool {
-        self.restore_policy.keeps(point, self.points_due_at)
+        let is_late = self.late_points.is_some_and(|late| (late.oldest..=late.newest).contains(&point.at));
+        self.restore_policy.keeps(point, if is_late { point.at } else { self.points_due_at })
     }
 
     fn is_default(&self) -> bool {
@@ -172,10 +177,12 @@ impl Terms {
 
     fn of(state: &State, archive: &Archive, repository: &Repository) -> Self {
         let delay_ms = DestinationSettings::of(state, archive.destination).trash_ms();
+        let restore_policy = RestorePolicy::of(state, archive.destination);
         let expiry = ExpiryRules {
-            restore_policy: RestorePolicy::of(state, archive.destination),
+            restore_policy,
             points_due_at: repository.restore_points.ordered_end(),
             new_expiry: repository.trash.confirmed_horizon.map(|former_horizon| NewExpiry { former_horizon, delay_ms }),
+            late_points: repository.restore_points.late_points(restore_policy),
         };
         Self {
             repository: repository.name,

@@ -223,6 +223,49 @@ fn point_from_a_clock_that_is_behind_lasts_its_whole_period() {
 }
 
 #[test]
+fn late_point_keeps_no_other_one() {
+    let mut vault = Vault::new();
+    let other = vault.point;
+    vault.pass_days(100);
+    vault.point.at = Timestamp(other.at.0 - DAY_MS);
+    let Report::RestorePoints { copy, terms, mut kept } = vault.report_of(ARCHIVE) else { panic!("another report") };
+    kept.points.push(KeptPoint { point: other, snapshots: 1, reported_late: None });
+    vault.fleet.report(ServerId(1), Report::RestorePoints { copy, terms, kept });
+    vault.fleet.wait_ms(90 * DAY_MS);
+
+    vault.fleet.lead();
+
+    let expiry = vault.fleet.repository(ARCHIVE).terms.as_ref().expect("terms").expiry;
+    assert_eq!([vault.point, other].map(|point| expiry.keeps(point)), [true, false]);
+}
+
+#[test]
+fn point_that_is_reported_again_after_its_end_is_not_late() {
+    let mut vault = Vault::new();
+    vault.pass_days(187);
+    vault.ended.clear();
+    vault.report_point(ARCHIVE);
+
+    vault.pass_days(1);
+
+    assert!(!vault.has_point(ARCHIVE));
+}
+
+#[test]
+fn ledger_time_that_is_ahead_does_not_prolong_a_point() {
+    let mut vault = Vault::new();
+    vault.jump_days(400);
+    vault.point = RestorePoint { at: vault.time.plus_ms(DAY_MS), clock: Some(vault.time), ..vault.point };
+    vault.report_point(ARCHIVE);
+    let now = vault.point.at;
+
+    vault.fleet.run(Fleet::LEADER, archive::Command::Review { archives: vec![ARCHIVE], at: now });
+
+    let [kept] = vault.fleet.repository(ARCHIVE).restore_points.kept.points[..] else { panic!("expected one point") };
+    assert_eq!(kept.end(RestorePolicy::INITIAL), Some(now.plus_ms(186 * DAY_MS)));
+}
+
+#[test]
 fn authority_that_is_ahead_ends_neither_trash_nor_points() {
     let mut vault = Vault::new();
     vault.jump_days(400);

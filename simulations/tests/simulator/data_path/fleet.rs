@@ -291,7 +291,7 @@ impl Fleet {
             acceptance: archive.acceptance,
             loss: None,
             correction: self.correction.filter(|_| side == Side::Home),
-            expiry: ExpiryRules { restore_policy, points_due_at: self.points_due_at, new_expiry: None },
+            expiry: ExpiryRules { restore_policy, points_due_at: self.points_due_at, ..ExpiryRules::NONE },
         }
     }
 

@@ -211,7 +211,7 @@ impl Search {
         self.failed_attempts += 1;
         let nodes = self.targets();
         let preferred = self.preferred.take().map(Target::Node).filter(|node| nodes.contains_key(node));
-        // If the server has learned of that node since, it must not return to it before it has tried the others.
+        // The node that the server has reached last can now be a target of its own. It must not get a second turn first.
         let is_replaced = self.last.is_some_and(|last| !nodes.contains_key(&last));
         let last = self.last_reached.take().filter(|_| is_replaced).or(self.last);
         let in_turn = || match last {

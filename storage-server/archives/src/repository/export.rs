@@ -50,7 +50,7 @@ pub fn export(copy: &dyn Folder, at: Option<Timestamp>, out: &dyn Folder) -> Res
     Ok(export_checked(copy, at, out)?.exported)
 }
 
-/// Like [`export`].
+/// Like [`export`], but also tells whether the result can be incomplete.
 #[doc(hidden)]
 pub fn export_checked(copy: &dyn Folder, at: Option<Timestamp>, out: &dyn Folder) -> Result<CheckedExport, ExportError> {
     let Contents { mut state, has_gaps, .. } = read_records(copy).map_err(ExportError::Read)?;
