@@ -198,12 +198,13 @@ def delete_all_backups(fleet, device):
 
 def back_up_without_lock(fleet, issued):
     """After a promotion, that suspends the credential."""
-    authorities = fleet.folder / "restic-ca.crt"
-    authorities.write_text(issued["ca_certificates"])
-    url = f"{issued['repository_url'].removeprefix('rest:')}data/{hashlib.sha256(b'pack').hexdigest()}"
+    repository = issued["repository_url"].removeprefix("rest:")
+    options = {"verify": fleet.folder / "restic-ca.crt", "timeout": TIMEOUT_SECONDS}
+    options["verify"].write_text(issued["ca_certificates"])
 
     def is_suspended():
-        requests.post(url, data=b"pack", verify=authorities, timeout=TIMEOUT_SECONDS)
+        requests.get(f"{repository}index/", **options)
+        requests.post(f"{repository}data/{hashlib.sha256(b'pack').hexdigest()}", data=b"pack", **options)
         credentials = fleet.items(f"archives/{issued['archive']['id']}/credentials")
         return any(each.get("locked_out") == "suspended" for each in credentials)
 

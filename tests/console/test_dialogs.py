@@ -371,9 +371,11 @@ def repository_cases(fleet):
     wait_for("the next second", lambda: time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()) >= now)
     yield Case("roll-back-archive?id=1", {"to": now}, **issued)
 
-    fleet.post("cluster/certificates/rotate-ca")
+    # The former certificate authority stays only if a device has a credential.
+    fleet.post("devices", name="second", destination=MAIN)
+    fleet.api("POST", "cluster/certificates/rotate-ca", json={})
     wait_for("the new certificates", lambda: count_former_certificates(fleet) == 0, timeout=2 * TIMEOUT_SECONDS)
-    fleet.post("cluster/certificates/retire-ca")
+    fleet.api("POST", "cluster/certificates/retire-ca", json={})
     yield Case("retire-device-ca")
     fleet.post("devices/1/deactivate")
     yield Case("purge-archive-without-delay?id=1")

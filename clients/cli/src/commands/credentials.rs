@@ -174,6 +174,9 @@ async fn resume(session: &mut Session<'_>, archives: Vec<Archive>, all: bool, op
             continue;
         }
         let answer = session.client.act(&format!("{}/resume-credentials", archive.api_path()), options.change()).await?;
+        if options.dry_run && !all {
+            return session.show_dry_run(&answer);
+        }
         let verb = if options.dry_run { "would resume" } else { "resumed" };
         session.console.eprintln(&format!("{verb} the credentials of {}", archive.described()))?;
         let archive = if options.dry_run { archive } else { answer.json()? };
