@@ -183,9 +183,14 @@ impl Worker {
     }
 
     fn ticket_in(&self, response: Result<Answer, ClientError>) -> Result<Ticket, OperationOutcome> {
-        self.shared.check_response(&response);
+        if response.is_err() {
+            self.shared.check_response(&response);
+        }
         let answer = response.map_err(OperationOutcome::of)?;
         let issued: ArchiveTicket = answer.json().expect("the response contains a ticket");
+        // The ticket itself can be known already: two that are issued at the same ledger time are equal.
+        let rest = String::from_utf8_lossy(&answer.body).replace(issued.ticket.expose(), "");
+        self.shared.secrets.check_for_leaks("a response with a ticket", rest.as_bytes());
         self.shared.secrets.text(format_args!("a ticket for archive {}", issued.archive), issued.ticket.expose(), &[]);
         let endpoint = Endpoint {
             addresses: issued.addresses.iter().map(|address| address.parse().expect("a valid address")).collect(),
