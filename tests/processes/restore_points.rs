@@ -165,7 +165,10 @@ async fn former_home_brings_the_points_that_its_mirror_lacked() {
 
     fs::rename(laptop.path("away"), &laptop.vault.directories[&lost]).expect("the disk is back");
 
-    assert_eq!(laptop.first_point(1).await, point);
+    let mut returned = laptop.first_point(1).await;
+    assert!(returned.ends_at > point.ends_at, "its period counts from its return");
+    returned.ends_at.clone_from(&point.ends_at);
+    assert_eq!(returned, point);
     laptop.assert_restores_first_backup(&format!("--at {}", point.at)).await;
     assert_eq!(laptop.restic("laptop", "list snapshots --no-lock").lines().count(), 1);
     assert_eq!(alerts(&laptop.vault.fleet, Some("kind=mass_deletion")).await, []);
