@@ -14,7 +14,7 @@ use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use bursar_net::{HttpClient, HttpRequest, HttpResponse};
 use ring::signature::{Ed25519KeyPair, KeyPair};
 use serde_json::{Value, json};
-use tokio::{sync::oneshot, time::sleep};
+use tokio::time::sleep;
 
 pub const ISSUER: &str = "https://provider.invalid";
 pub const CLIENT_ID: &str = "bursar";
@@ -41,7 +41,7 @@ pub struct Directory {
     refresh_tokens: BTreeMap<String, String>,
     responses: u64,
     /// See [`IdentityProvider::slow_refresh`].
-    slow_refresh: Option<oneshot::Sender<()>>,
+    is_next_refresh_slow: bool,
 }
 
 impl IdentityProvider {
@@ -51,9 +51,10 @@ impl IdentityProvider {
 
     /// Returns when the next refresh token has been used. The response with its replacement follows a second later.
     pub(crate) async fn slow_refresh(&self) {
-        let (used, is_used) = oneshot::channel();
-        self.directory().slow_refresh = Some(used);
-        let _replaced_by_a_later_call = is_used.await;
+        self.directory().is_next_refresh_slow = true;
+        while self.directory().is_next_refresh_slow {
+            sleep(LATENCY).await;
+        }
     }
 
     /// Lets a person sign in at the URL of an authorization request. Returns the state and the code for the callback.
@@ -104,8 +105,8 @@ impl HttpClient for IdentityProvider {
         sleep(LATENCY).await;
         let is_refresh = request.form.iter().any(|(name, _)| *name == "refresh_token");
         let response = self.respond(&request);
-        let slow_refresh = self.directory().slow_refresh.take_if(|_| is_refresh);
-        if slow_refresh.is_some_and(|used| used.send(()).is_ok()) {
+        let is_slow = is_refresh && std::mem::take(&mut self.directory().is_next_refresh_slow);
+        if is_slow {
             sleep(SLOW_RESPONSE).await;
         }
         response
