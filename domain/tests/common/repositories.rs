@@ -123,6 +123,7 @@ pub(super) fn variants() -> Vec<Specimen> {
         "used_with_own": ClientReport::Used(Use { certificate: Presented::Own(_), .. }) => used(Presented::Own(Hash([7; 32]))),
         "used_with_unknown": ClientReport::Used(Use { certificate: Presented::Unknown, .. }) => used(Presented::Unknown),
         "locks": ClientReport::Locks { .. } => ClientReport::Locks { copy: HOME.copy, locks: vec![Hash([6; 32])] },
+        "locks_released": ClientReport::LocksReleased { .. } => ClientReport::LocksReleased { copy: HOME.copy, locks: vec![Hash([6; 32])] },
         "locks_known": ClientReport::LocksKnown { .. } => ClientReport::LocksKnown { store_point: HOME.store_point, are_known: false },
         "former_credentials": ClientReport::FormerCredentials { .. } =>
             ClientReport::FormerCredentials { guid: HOME.copy.guid, credentials: vec![credential(Access::Backup)] },

@@ -22,6 +22,8 @@ pub enum ClientReport {
     Used(Use),
     /// From the home: the locks of the runs that can write.
     Locks { copy: CopyId, locks: Vec<Hash> },
+    /// The last lock of a copy is gone, and clients have recently deleted these. It counts also if the copy is no longer the home.
+    LocksReleased { copy: CopyId, locks: Vec<Hash> },
     /// Whether the server has reported the locks of all repositories on a store point since it has started.
     LocksKnown { store_point: StorePointId, are_known: bool },
     /// From the home: the runs of [`Restriction::EarlierRuns`] have ended.
@@ -44,13 +46,17 @@ pub(crate) fn record_client_report(draft: &mut Draft<'_>, server: ServerId, repo
                 restriction::record_locks(draft, id, locks);
             }
         }
+        ClientReport::LocksReleased { copy, ref locks } => {
+            if let Some(id) = archive::with_guid(draft.state(), copy.guid).map(|archive| archive.id) {
+                restriction::record_release(draft, id, locks);
+            }
+        }
         ClientReport::LocksKnown { store_point, are_known } => {
             store_point::record_locks_known(draft, server, store_point, are_known);
         }
         ClientReport::EarlierRunsEnded { copy } => {
             if let Some(id) = archive::repository_at_home(draft.state(), server, copy) {
-                restriction::resume(draft, id, |restriction| restriction == Restriction::EarlierRuns);
-                refresh_terms(draft, id);
+                restriction::record_end_of_earlier_runs(draft, id);
             }
         }
         ClientReport::RunWithoutLock { copy, credential } => {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{archive::Status, draft::Draft, hash::Hash, level::Level, nouns::ArchiveId, server::Condition};
 
-use super::{Credential, Event, credentials, emit, find};
+use super::{Credential, Event, credentials, emit, find, refresh_terms};
 
 /// A report with so many locks may lack further ones.
 pub const REPORTED_LOCKS_MAX: usize = 16;
@@ -84,6 +84,20 @@ pub(super) fn resume(draft: &mut Draft<'_>, id: ArchiveId, selects: impl Fn(Rest
     if !credentials.is_empty() {
         let at = super::next_cursor(draft.state());
         emit(draft, id, Event::CredentialsResumed { credentials, at });
+    }
+}
+
+pub(super) fn record_end_of_earlier_runs(draft: &mut Draft<'_>, id: ArchiveId) {
+    resume(draft, id, |restriction| restriction == Restriction::EarlierRuns);
+    refresh_terms(draft, id);
+}
+
+/// A promotion can overtake the report that a run has ended. That run never reaches the new home, so only the former one can tell.
+pub(super) fn record_release(draft: &mut Draft<'_>, id: ArchiveId, released: &[Hash]) {
+    let Some((_, repository)) = find(draft.state(), id) else { return };
+    let earlier = &repository.earlier_locks;
+    if !earlier.is_empty() && earlier.iter().all(|lock| released.contains(lock)) {
+        record_end_of_earlier_runs(draft, id);
     }
 }
 

@@ -325,6 +325,23 @@ fn promotion_suspends_until_the_running_backup_has_ended() {
 }
 
 #[test]
+fn late_report_of_the_former_home_ends_the_suspension() {
+    let mut fleet = lost_home(2);
+    let copy = fleet.archive(FIRST).home.copy;
+    let released = |runs: u8| {
+        Report::Client(ClientReport::LocksReleased { copy, locks: (0..runs).map(|run| Hash([run; 32])).collect() })
+    };
+    assert_eq!(rebuild(&mut fleet), Some(Restriction::EarlierRuns));
+
+    fleet.report(ServerId(1), released(1));
+    assert_eq!(restriction(&fleet), Some(Restriction::EarlierRuns), "the second run may continue");
+
+    fleet.report(ServerId(1), released(2));
+    assert_eq!(restriction(&fleet), Some(Restriction::NeedsLock));
+    assert_eq!(locked_out(&fleet), "");
+}
+
+#[test]
 fn only_an_operator_resumes_after_an_offline_server() {
     let mut fleet = lost_home(0);
     fleet.run(Actor::Duty(Duty::FailureDetection), server::Command::WentOffline { server: ServerId(1) });

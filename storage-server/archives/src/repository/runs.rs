@@ -4,7 +4,10 @@
 //! no lock here, and does not look at the locks again. So a credential with a [`Restriction`] gets a first lock only after that look,
 //! and writes only while there is one.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeSet, VecDeque},
+    time::Duration,
+};
 
 use bursar_domain::{
     Hash, Timestamp,
@@ -40,6 +43,8 @@ pub(crate) struct Runs {
     ended: BTreeSet<Hash>,
     /// The locks that were stored with a credential that cannot write.
     locks_of_readers: BTreeSet<Hash>,
+    /// The last locks that clients have deleted here, the oldest first.
+    released: VecDeque<Hash>,
 }
 
 /// What a write with a restricted credential meets.
@@ -118,6 +123,17 @@ impl Runs {
         } else {
             remember(&mut self.locks_of_readers, lock);
         }
+    }
+
+    pub(super) fn lock_released(&mut self, lock: Hash) {
+        if self.released.len() == REPORTED_LOCKS_MAX {
+            self.released.pop_front();
+        }
+        self.released.push_back(lock);
+    }
+
+    pub(super) fn released_locks(&self) -> Vec<Hash> {
+        self.released.iter().copied().collect()
     }
 
     pub(super) fn lock_deleted(&mut self, fence: Fence<'_>, lock: Hash, was_stored: bool) -> Option<Finding> {

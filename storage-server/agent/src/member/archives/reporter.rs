@@ -56,6 +56,7 @@ pub(super) enum Subject {
     DeviceCa(Hash),
     // Early, because a promotion goes by it.
     Locks(CopyId),
+    LocksReleased(CopyId),
     LocksKnown(StorePointId),
     Space(StorePointId),
     WriteObstacle(StorePointId),
@@ -93,6 +94,7 @@ impl Subject {
         match *report {
             ClientReport::Used(ref used) => Self::Use(used.secret),
             ClientReport::Locks { copy, .. } => Self::Locks(copy),
+            ClientReport::LocksReleased { copy, .. } => Self::LocksReleased(copy),
             ClientReport::LocksKnown { store_point, .. } => Self::LocksKnown(store_point),
             ClientReport::FormerCredentials { guid, .. } => Self::FormerCredentials(guid),
             ClientReport::DeviceCa(authority) => Self::DeviceCa(authority),

@@ -24,7 +24,12 @@ impl ArchiveStore {
 
 impl Gate {
     pub(super) fn report_locks(&self, copy: &LockedCopy<'_>) {
-        self.repositories.0.host.report(ClientReport::Locks { copy: self.copy, locks: locks_of(copy) });
+        let host = &self.repositories.0.host;
+        let locks = locks_of(copy);
+        if locks.is_empty() {
+            host.report(ClientReport::LocksReleased { copy: self.copy, locks: copy.session.runs.released_locks() });
+        }
+        host.report(ClientReport::Locks { copy: self.copy, locks });
     }
 }
 

@@ -244,6 +244,7 @@ impl Gate {
         self.store().note_usage(self.copy);
         if key.kind == ObjectKind::Locks {
             copy.remove(visible.into_iter().map(Stored::name).collect())?;
+            copy.session.runs.lock_released(key.id);
             if !copy.catalogue().has_locks() {
                 copy.session.read_bytes = 0;
             }
