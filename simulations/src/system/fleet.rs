@@ -120,8 +120,14 @@ pub struct Fleet {
     /// Held while a node is added or removed. If several nodes lost their data at a time, acknowledged writes could be lost.
     membership_change: AsyncMutex<()>,
     new_machines: NewMachines,
-    /// When an operator has last asked for a leadership transfer.
-    transfer_requested_at: Mutex<Option<tokio::time::Instant>>,
+    last_transfer: Mutex<Option<LeadershipTransfer>>,
+}
+
+/// One that an operator has asked for.
+#[derive(Clone, Copy)]
+pub(crate) enum LeadershipTransfer {
+    Running,
+    EndedAt(tokio::time::Instant),
 }
 
 /// Creates API clients that share a source of randomness.
@@ -252,12 +258,12 @@ impl Fleet {
             client_host,
             membership_change,
             new_machines,
-            transfer_requested_at: Mutex::default(),
+            last_transfer: Mutex::default(),
         }
     }
 
-    pub(crate) fn transfer_requested_at(&self) -> MutexGuard<'_, Option<tokio::time::Instant>> {
-        self.transfer_requested_at.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn last_transfer(&self) -> MutexGuard<'_, Option<LeadershipTransfer>> {
+        self.last_transfer.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Founds the cluster and adds all nodes and servers, except the nodes that join later according to the plan. Creates a store

@@ -20,7 +20,7 @@ use super::{InvariantViolation, broken};
 use crate::machine::network::Impairment;
 use crate::plan::FaultKind;
 use crate::simulation::Simulation;
-use crate::system::fleet::{AuthorityNode, Fleet};
+use crate::system::fleet::{AuthorityNode, Fleet, LeadershipTransfer};
 
 /// After a fault, retransmissions and the delays between connection attempts can last this long.
 const SETTLED_AFTER: Duration = Duration::from_secs(15);
@@ -84,10 +84,9 @@ impl Leadership {
         let term_led_by =
             |node: usize| statuses[node].as_ref().filter(|status| status.role == RaftRole::Leader).map(|status| status.term);
 
-        let is_asked_to_transfer = fleet.transfer_requested_at().is_some_and(|at| at.elapsed() < SETTLED_AFTER);
         let must_stay = |leader| {
             let is_calm = self.calm_majorities(&voters, SETTLED_AFTER).any(|calm| calm.contains(&leader));
-            is_calm && !is_asked_to_transfer && !self.may_transfer(leader, &voters, state, nodes)
+            is_calm && !self.may_transfer(leader, &voters, state, fleet)
         };
         self.stable = match self.stable.filter(|(leader, _)| must_stay(*leader)) {
             Some((leader, term)) if term_led_by(leader) != Some(term) => {
@@ -119,8 +118,14 @@ impl Leadership {
         }
     }
 
-    /// Upgrades transfer the leadership. So does a leader whose clock differs from the others, or if a preferred node is back.
-    fn may_transfer(&self, leader: usize, voters: &[usize], state: &State, nodes: &[AuthorityNode]) -> bool {
+    /// Operators and upgrades transfer the leadership. So does a leader whose clock differs from the others, or if a preferred node is
+    /// back.
+    fn may_transfer(&self, leader: usize, voters: &[usize], state: &State, fleet: &Fleet) -> bool {
+        let nodes = &fleet.authority_nodes;
+        let is_requested = fleet.last_transfer().is_some_and(|transfer| match transfer {
+            LeadershipTransfer::Running => true,
+            LeadershipTransfer::EndedAt(at) => at.elapsed() < Duration::from_millis(RECENT_MS),
+        });
         let time_ms = |node: usize| nodes[node].location.host.clock().now_unix_ms();
         let is_preferred = |node: usize| {
             let site =
@@ -128,7 +133,8 @@ impl Leadership {
             site.is_some_and(|site| site.leader_rank.is_some())
         };
         let is_back = |node: usize| self.uptimes.get(&node).is_some_and(|uptime| uptime.until - uptime.since >= PREFERRED_AFTER);
-        upgrade::current(state).is_some()
+        is_requested
+            || upgrade::current(state).is_some()
             || self.clock_jumped_at.is_some_and(|at| at.elapsed() < JUMP_NOTICED_WITHIN)
             || voters.iter().any(|voter| *voter != leader && is_preferred(*voter) && is_back(*voter))
             || 2 * voters.iter().filter(|voter| time_ms(**voter).abs_diff(time_ms(leader)) < CLOCKS_AGREE_MS).count()

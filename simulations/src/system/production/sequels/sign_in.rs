@@ -16,6 +16,7 @@ use super::{Attempt, Operator, id_in};
 use crate::faults::nemesis::run_fault;
 use crate::faults::points::{CONFIRMATION_RECEIVED, Crash, SIGN_IN_VERIFIED};
 use crate::plan::{Fault, FaultKind};
+use crate::system::fleet::LeadershipTransfer;
 use crate::system::identity_provider::{CLIENT_ID, CLIENT_SECRET, ISSUER, REFRESH_TOKEN};
 
 const CONFIRMATION: Duration = Duration::from_secs(20);
@@ -124,8 +125,11 @@ impl Operator<'_> {
     async fn transfer_leadership_during_refresh(&self) -> Attempt {
         let refresh = self.fleet.receivers.identity_provider.slow_refresh();
         timeout(3 * CONFIRMATION, refresh).await.map_err(|_| "the leader does not confirm the user")?;
-        *self.fleet.transfer_requested_at() = Some(Instant::now());
-        let _refused_without_another_voter = self.post("cluster/transfer-leadership", json!({})).await;
+        if self.state().authority_nodes().iter().filter(|row| row.is_voter()).count() > 1 {
+            *self.fleet.last_transfer() = Some(LeadershipTransfer::Running);
+            self.post("cluster/transfer-leadership", json!({})).await?;
+            *self.fleet.last_transfer() = Some(LeadershipTransfer::EndedAt(Instant::now()));
+        }
         Ok(())
     }
 
