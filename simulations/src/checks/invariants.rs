@@ -265,7 +265,7 @@ impl Invariants {
         fault_context: &dyn FaultContext,
     ) -> Result<(), InvariantViolation> {
         archives::check_final(self.journals.state(), fleet, backups, fault_context)?;
-        if backups.mirrors.exist { mirrors::check_final(self.journals.state(), fleet, backups, fault_context) } else { Ok(()) }
+        if backups.mirrors.exist { mirrors::check_final(self.journals.state(), fleet, fault_context) } else { Ok(()) }
     }
 
     /// Verifies everything stored on the nodes of the given processes.

@@ -41,15 +41,6 @@ pub struct Backups {
     pub(crate) mirrors: Mirrors,
 }
 
-impl Backups {
-    /// The deleted objects whose only copy is a damaged one in the mirror. If the mirroring was off before their deletion had
-    /// reached it, they come back as damage.
-    pub(crate) fn may_return_damaged(&self, source: ArchiveId) -> impl Iterator<Item = &ObjectName> {
-        let is_deleted = move |name: &ObjectName| self.deletions.contains(&(source, name.clone()));
-        self.mirrors.damaged.iter().filter(move |name| self.mirrors.were_stopped && is_deleted(name))
-    }
-}
-
 /// The last acknowledged change of an object.
 #[derive(Clone, Debug)]
 pub struct Acknowledged {

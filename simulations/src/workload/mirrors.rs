@@ -22,8 +22,6 @@ pub(crate) struct Mirrors {
     pub damaged: BTreeSet<ObjectName>,
     /// From the loss of a disk with mirrors until they have caught up.
     pub are_harmed: bool,
-    /// A source does not record its deletions without a mirror. It takes these objects back if the mirror follows it again.
-    pub were_stopped: bool,
 }
 
 impl Worker {
@@ -34,7 +32,6 @@ impl Worker {
     }
 
     pub(super) async fn stop_mirroring(&mut self) -> OperationOutcome {
-        self.shared.backups().mirrors.were_stopped = true;
         self.delete(&settings_path()).await
     }
 

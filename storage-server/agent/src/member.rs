@@ -60,7 +60,7 @@ use crate::{
 
 pub use self::search::dial_known_or_newer_node;
 use self::{
-    archives::{Archives, Clients, Outputs, Reporter, Reports, Stores},
+    archives::{Archives, Clients, Inputs, Outputs, Reporter, Reports, Stores},
     authority_connection::AuthorityConnection,
     clone_check::CloneCheck,
     control_port::{Lanes, RequestHandler},
@@ -166,9 +166,12 @@ impl Member {
             environment.clone(),
             directory,
             self.dialer(FRAME_BYTES_MAX),
+            Inputs {
+                fleet_projection: fleet_projection.subscribe(),
+                disk_usage: Arc::clone(&disk_usage),
+                level: Arc::clone(&level),
+            },
             Outputs { reports: Arc::clone(&reports), clients },
-            fleet_projection.subscribe(),
-            Arc::clone(&disk_usage),
         ));
         let (clock, terms) = (Arc::clone(&environment.clock), Arc::clone(&stores.terms));
         let (host, links) = (Arc::clone(&stores) as _, Arc::clone(&stores.links));

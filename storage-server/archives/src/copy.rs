@@ -3,12 +3,12 @@
 //! A pass lists the source and makes the incoming copy equal to that listing. Passes repeat while the archive accepts writes,
 //! until what remains takes only a few seconds. The last pass follows the seal, which also blocks the reads of restic.
 //!
-//! For a repository with a journal, each pass is a [sync](crate::sync).
+//! With a journal, each pass is a [sync](crate::sync).
 
 mod batch;
+mod journal;
 mod manifest;
 mod outgoing;
-mod repository;
 mod settling;
 mod source;
 
@@ -114,7 +114,7 @@ pub async fn copy_with(
     let copy = route.to.copy;
     let (folder, is_complete) = target.locked(copy, begin).await?;
     if is_complete {
-        if let Some(copied) = repository::copied(target, copy).await? {
+        if let Some(copied) = journal::copied(target, copy).await? {
             return Ok(copied);
         }
         let manifest = target.manifest(copy, on_damage).await?;
@@ -125,8 +125,13 @@ pub async fn copy_with(
     let mut source = SourceClient::new(source, id, route);
     let limits = Limits::of_transfer(quota, route.reserve_percent);
     let has_journal = target.locked(copy, |lock| lock.incoming_has_journal()).await? == Some(true);
-    if has_journal || source.peer.compare(Head::UNKNOWN, true).await?.is_some() {
-        return repository::copy(on_damage, source, target, copy, limits, &progress).await;
+    let format = if has_journal {
+        target.incoming(copy).format(copy).await?
+    } else {
+        source.peer.compare(Head::UNKNOWN, true).await?.map(|summary| summary.format)
+    };
+    if let Some(format) = format {
+        return journal::copy(on_damage, source, target, copy, format, limits, &progress).await;
     }
     let listing = target.list_folder(folder).await?;
     let mut copier = Copier {
@@ -179,7 +184,7 @@ fn finish(lock: &CopyLock, state: State) -> Result<(), StoreError> {
     let root = lock.store.root()?;
     let folder = root.open(&incoming_name(lock.id))?;
     // The cleanup relies on it: without an entry, an object that vanishes would count as deleted.
-    let file = RecordFile::own(&*folder, false);
+    let file = RecordFile::own(&*folder, None);
     // Both steps can sync the directory, which has the new names of all objects.
     let synced = file.write(&state).and_then(|written| file.sync(written)).inspect_err(|_| discard(lock, &*root))?;
     lock.rename_incoming()?;

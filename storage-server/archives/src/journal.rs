@@ -1,7 +1,7 @@
-//! The journal of a repository's copy: the file that has its [state](crate::state), with its trash and its history.
+//! The journal of a copy: the file that has its [state](crate::state), with its history.
 //!
 //! It begins with a checkpoint, and changes are appended in batches. A batch counts only with its last line, which has the versions
-//! before and after it. The last `put` of a file has all its [periods](crate::state::Periods).
+//! before and after it. In a repository, the last `put` of a file has all its [periods](crate::state::Periods).
 //!
 //! ```text
 //! bursar journal 1
@@ -17,15 +17,37 @@
 //! commit 9 11
 //! ```
 //!
+//! In the format `objects`, the first line and each `commit` end with the word `objects`, so that no single damaged line hides the format.
+//!
 //! A crash can tear only the last batch. An invalid line before that is damage, and the other lines are all that is left.
 
 use crate::{
     record::{fact_of, line},
     record_file::{Contents, Tail},
-    state::{Change, Fact, Head, State},
+    state::{Change, Fact, Format, Head, State},
 };
 
-const FORMAT: &str = "bursar journal 1";
+const HEADER: &str = "bursar journal 1";
+const OBJECTS_SUFFIX: &str = " objects";
+
+/// The first line, or the last one of a batch.
+fn frame_line(fact: &str, state: &State) -> String {
+    line(&format!("{fact}{}", if state.has_object_journal() { OBJECTS_SUFFIX } else { "" }))
+}
+
+/// The fact of a [`frame_line`], and its format. `None` for any other line.
+fn parse_frame(fact: &str) -> Option<(&str, Format)> {
+    if !fact.starts_with(HEADER) && !fact.starts_with("commit ") {
+        return None;
+    }
+    Some(fact.strip_suffix(OBJECTS_SUFFIX).map_or((fact, Format::Restic), |fact| (fact, Format::Objects)))
+}
+
+/// The versions before and after a batch.
+fn parse_commit(fact: &str) -> Option<(u64, u64)> {
+    let (before, after) = fact.strip_prefix("commit ")?.split_once(' ')?;
+    Some((before.parse().ok()?, after.parse().ok()?))
+}
 
 /// The lines of a new file.
 pub(crate) fn checkpoint(state: &State) -> impl Iterator<Item = String> {
@@ -33,12 +55,12 @@ pub(crate) fn checkpoint(state: &State) -> impl Iterator<Item = String> {
     let history = [Fact::Reset].into_iter().chain(facts).chain([Fact::Head(state.head())]).map(Change::History);
     let changes = state.objects_as_changes().chain(state.seal.map(Change::Seal)).chain(state.removals_as_changes());
     let lines = changes.chain([Change::Latest(state.catalogue().latest)]).chain(history).map(|change| change.line());
-    [line(FORMAT)].into_iter().chain(lines).chain([line(&format!("commit 0 {}", state.version))])
+    [frame_line(HEADER, state)].into_iter().chain(lines).chain([frame_line(&format!("commit 0 {}", state.version), state)])
 }
 
-/// The lines for changes that have led to this version.
-pub(crate) fn batch(changes: &[Change], version: u64) -> String {
-    let commit = line(&format!("commit {} {version}", version - changes.len() as u64));
+/// The lines for changes that have led to this state.
+pub(crate) fn batch(changes: &[Change], state: &State) -> String {
+    let commit = frame_line(&format!("commit {} {}", state.version - changes.len() as u64, state.version), state);
     changes.iter().map(Change::line).chain([commit]).collect()
 }
 
@@ -60,7 +82,7 @@ pub(crate) struct Parser {
 impl Default for Parser {
     fn default() -> Self {
         Self {
-            state: State::with_history(),
+            state: State::with_history(Format::Restic),
             pending: Vec::new(),
             is_skipping: false,
             skipped_head: Head::UNKNOWN,
@@ -90,17 +112,19 @@ impl Parser {
     fn skip(&mut self, fact: &str) {
         if let Some(Change::History(Fact::Head(head))) = Change::parse(fact) {
             self.skipped_head = head;
-        } else if let Some((_, version)) = fact.strip_prefix("commit ").and_then(|versions| versions.split_once(' ')) {
-            self.is_skipping = version.parse() != Ok(self.state.version) || self.skipped_head != self.state.head();
+        } else if let Some((_, version)) = parse_frame(fact).and_then(|(fact, _)| parse_commit(fact)) {
+            self.is_skipping = version != self.state.version || self.skipped_head != self.state.head();
         }
     }
 
     fn push_fact(&mut self, fact: &str) -> Option<()> {
-        if fact == FORMAT {
+        if let Some((fact, format)) = parse_frame(fact) {
+            self.state.start_history(format);
+            if fact != HEADER {
+                let (before, after) = parse_commit(fact)?;
+                self.commit(before, after);
+            }
             self.is_journal = true;
-        } else if let Some(versions) = fact.strip_prefix("commit ") {
-            let (before, after) = versions.split_once(' ')?;
-            self.commit(before.parse().ok()?, after.parse().ok()?);
         } else if self.has_checkpoint {
             self.pending.push(Change::parse(fact)?);
         } else {
@@ -118,7 +142,6 @@ impl Parser {
             self.has_invalid_line = true;
             self.damaged_until = Some(after);
         }
-        self.is_journal = true;
         self.has_checkpoint = true;
     }
 
@@ -156,7 +179,7 @@ mod tests {
 
     /// With a checkpoint and three batches, and the state after each.
     fn a_journal() -> (String, Vec<String>) {
-        let mut state = State::with_history();
+        let mut state = State::with_history(Format::Restic);
         let mut text = checkpoint(&state);
         let mut states = vec![checkpoint(&state)];
         for number in 1..=3 {
@@ -165,7 +188,7 @@ mod tests {
             let put = Change::Object(file.name(), Entry::without_hash(number), Periods::of_name(file));
             let changes = [put, Change::History(Fact::Head(head))];
             changes.iter().for_each(|change| state.apply(change));
-            text += &batch(&changes, state.version);
+            text += &batch(&changes, &state);
             states.push(checkpoint(&state));
         }
         (text, states)
@@ -200,11 +223,25 @@ mod tests {
             parser.finish(None)
         };
         let earlier = parse(states[1].as_bytes()).state;
-        let mut other = State::with_history();
+        let mut other = State::with_history(Format::Restic);
         other.version = earlier.version;
 
         assert_eq!(checkpoint(&continued(earlier).state), states[3]);
         assert!(continued(other).has_gaps);
+    }
+
+    #[test]
+    fn any_damaged_line_leaves_the_format_objects_known() {
+        let mut state = State::with_history(Format::Objects);
+        state.apply(&Change::Put("config.2024".parse().expect("a name"), Entry::without_hash(1)));
+        let text = checkpoint(&state);
+        assert!(parse(text.as_bytes()).state == state);
+        for offset in 0..text.len() {
+            let mut bytes = text.clone().into_bytes();
+            bytes[offset] = b'#';
+            let found = parse(&bytes).state;
+            assert!(found.has_object_journal() && found.catalogue().len() == 0, "{offset}");
+        }
     }
 
     #[test]

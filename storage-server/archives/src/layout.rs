@@ -5,6 +5,7 @@
 //! <copy>/shard.<byte>/object.…     an object of a large repository
 //! <copy>/journal                   the objects that the copy of a repository must hold, and their history
 //! <copy>/format.journal            empty: the copy has had a journal, so the names of its files do not show its trash
+//! <copy>/journal.objects           the journal of an archive of the format `objects`
 //! <copy>/inventory                 the objects that a copy without a journal must hold
 //! <copy>/label                     the device that it belongs to
 //! <copy>/damaged.<name>            empty: the object was found damaged
@@ -14,7 +15,7 @@
 //! <copy>/part.<name>               the beginning of an object from another copy
 //! <copy>.incoming/object.<name>    an object that a move has verified and synced
 //! <copy>.incoming/part.<name>      the beginning of one
-//! <copy>.incoming/journal          how far the move of a repository has come
+//! <copy>.incoming/journal          how far the move has come; or `journal.objects`
 //! <copy>.deleted/                  temporary
 //! <copy>.foreign-<number>/         what other programs have put into a copy that is now deleted
 //! ballast                          room for the locks of restores on a full disk
@@ -35,6 +36,7 @@ use crate::{object::is_unreadable, shards::Shard};
 pub(crate) const OBJECT: &str = "object.";
 pub(crate) const INVENTORY: &str = "inventory";
 pub(crate) const JOURNAL: &str = "journal";
+pub(crate) const OBJECT_JOURNAL: &str = "journal.objects";
 pub(crate) const JOURNAL_MARKER: &str = "format.journal";
 pub(crate) const SHARD: &str = "shard.";
 pub(crate) const LABEL: &str = "label";
@@ -162,7 +164,8 @@ pub(crate) fn remove_deleted(root: &dyn Folder, copy: CopyId) -> io::Result<Dele
 fn remove_own_files(folder: &dyn Folder, files_max: usize) -> io::Result<usize> {
     let mut removed = 0;
     for name in folder.names("")? {
-        let is_own = [INVENTORY, JOURNAL, JOURNAL_MARKER, LABEL].contains(&name.strip_suffix(REPLACEMENT).unwrap_or(&name))
+        let is_own = [INVENTORY, JOURNAL, OBJECT_JOURNAL, JOURNAL_MARKER, LABEL]
+            .contains(&name.strip_suffix(REPLACEMENT).unwrap_or(&name))
             || OWN_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
         if is_own && removed < files_max {
             match folder.remove(&name) {

@@ -102,12 +102,13 @@ pub async fn repair(pair: Pair, leftover: Source, home: &ArchiveStore) -> Result
     let copy = pair.home.copy;
     // The objects already count for the quota.
     let limits = Limits::of_transfer(Quota::Unlimited, 0);
-    if leftover.peer.compare(Head::UNKNOWN, false).await?.is_some() {
+    if let Some(summary) = leftover.peer.compare(Head::UNKNOWN, false).await? {
         home.prepare_merge(copy).await?;
         if !home.is_complete(copy).await? {
             return Ok(0);
         }
-        return Ok(Replica::begin(home, copy, limits).await.repair(&mut leftover.peer).await?.repaired.len() as u64);
+        let replica = Replica::begin(home, copy, summary.format, limits).await;
+        return Ok(replica.repair(&mut leftover.peer).await?.repaired.len() as u64);
     }
     let available = CopyListing { intact: leftover.list_leftover().await?.objects, ..CopyListing::default() };
     let own = home.prepare_repair(copy, available.intact.clone()).await?;

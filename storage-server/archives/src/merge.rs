@@ -51,10 +51,10 @@ pub(crate) async fn take_over(pair: Pair, terms: MergeTerms, leftover: Source, h
     let limits = Limits::of_transfer(Quota::Unlimited, terms.reserve_percent);
     let own = home.head(copy).await?;
     let other = leftover.peer.compare(own.unwrap_or_default(), true).await?;
-    if own.is_some() || other.is_some() {
+    if let Some(format) = home.format(copy).await?.or(other.map(|other| other.format)) {
         let store = home.clone();
         let guard = Arc::new(move || store.check_seal(copy, terms.fence));
-        let replica = Replica { guard, peer_role: PeerRole::FormerHome, ..Replica::begin(home, copy, limits).await };
+        let replica = Replica { guard, peer_role: PeerRole::FormerHome, ..Replica::begin(home, copy, format, limits).await };
         return Ok(replica.take_from(&mut leftover.peer, other, terms.fence).await?);
     }
     let (own, offered) = (home.list(copy).await?, leftover.list_leftover().await?);

@@ -3,7 +3,7 @@
 //! All transfers are *pulls*: a server compares the other copy with its own, and reads what it needs.
 //!
 //! ```text
-//! scheduler ──> round ──┬── with a journal: repositories ──> sync
+//! scheduler ──> round ──┬── with a journal: journals ──> sync
 //!                       └── without: listing ──> plan ──> pull
 //! ```
 //!
@@ -11,10 +11,10 @@
 //! object that only the mirror has was lost at the source, which takes it back.
 
 mod download;
+mod journals;
 mod partner;
 mod plan;
 mod pull;
-mod repositories;
 mod round;
 mod scheduler;
 mod serving;
@@ -46,9 +46,9 @@ use crate::{
     store::{CopyListing, LockedCopy, StoreError},
     sync::{Peer, Subject, Transport},
 };
+use journals::Journals;
 use partner::Partner;
 use pull::Pull;
-use repositories::Journals;
 
 /// Concurrent passes into the mirrors of one server. Each holds the listings of two copies.
 const PASSES_MAX: usize = 16;
@@ -174,7 +174,8 @@ impl Mirrors {
     #[doc(hidden)]
     #[boxed]
     pub async fn store_link(&self, link: Link) -> Result<(), ArchiveRefusal> {
-        if let Some(Pairing { role: Role::HandingBack, seal: Some(seal), .. }) = link.pairing {
+        if let Some(Pairing { role: Role::HandingBack, seal, .. }) = link.pairing {
+            let seal = seal.ok_or_else(|| Code::InvalidRequest.because("the link of a failback has no seal"))?;
             let hosted = self.0.host.store_point(link.own.store_point).filter(|hosted| hosted.is_online);
             let hosted = hosted.ok_or_else(|| self.0.host.offline_refusal(link.own.store_point))?;
             hosted.store.seal(link.own.copy, seal).await?;

@@ -8,9 +8,9 @@ use bursar_net::{Folder, OpenFile};
 
 use crate::{
     CHUNK_BYTES, inventory, journal,
-    layout::{INVENTORY, JOURNAL, JOURNAL_MARKER, REPLACEMENT, if_found, sync_copy},
+    layout::{INVENTORY, JOURNAL, JOURNAL_MARKER, OBJECT_JOURNAL, REPLACEMENT, if_found, sync_copy},
     object::is_damage,
-    state::{Change, State},
+    state::{Change, Format, State},
 };
 
 /// How many changes justify rewriting the records of this many objects.
@@ -20,7 +20,7 @@ pub(crate) const fn compaction_threshold(objects: u64) -> u64 {
 
 /// What is appended for the changes that have led to a state.
 pub(crate) fn text_of_changes(changes: &[Change], state: &State) -> String {
-    if state.has_journal() { journal::batch(changes, state.version) } else { changes.iter().map(Change::line).collect() }
+    if state.has_journal() { journal::batch(changes, state) } else { changes.iter().map(Change::line).collect() }
 }
 
 /// What a file holds.
@@ -136,13 +136,18 @@ pub(crate) struct RecordFile<'f> {
 }
 
 impl<'f> RecordFile<'f> {
-    /// The file in the directory of a copy.
-    pub(crate) const fn own(folder: &'f dyn Folder, is_journal: bool) -> Self {
-        Self { folder, name: if is_journal { JOURNAL } else { INVENTORY } }
+    /// The file in the directory of a copy: the journal of this format, or else the inventory.
+    pub(crate) const fn own(folder: &'f dyn Folder, format: Option<Format>) -> Self {
+        let name = match format {
+            Some(Format::Restic) => JOURNAL,
+            Some(Format::Objects) => OBJECT_JOURNAL,
+            None => INVENTORY,
+        };
+        Self { folder, name }
     }
 
-    /// Whether the directory of a copy has a journal, if only one that cannot be read or has vanished.
-    pub(crate) fn has_journal(folder: &dyn Folder) -> io::Result<bool> {
+    /// The format of the journal in the directory of a copy, also if it cannot be read. That of a repository can even have vanished.
+    pub(crate) fn journal_format(folder: &dyn Folder) -> io::Result<Option<Format>> {
         let exists = |name| {
             let open = || if_found(folder.open_file(name));
             match open().or_else(|_| open()) {
@@ -150,10 +155,13 @@ impl<'f> RecordFile<'f> {
                 opened => opened.map(|file| file.is_some()),
             }
         };
-        Ok(exists(JOURNAL)? || exists(JOURNAL_MARKER)?)
+        if exists(JOURNAL)? || exists(JOURNAL_MARKER)? {
+            return Ok(Some(Format::Restic));
+        }
+        Ok(exists(OBJECT_JOURNAL)?.then_some(Format::Objects))
     }
 
-    /// Records that a copy has a durable journal, so that its loss is noticed. If this fails, the next audit repeats it.
+    /// Records that a repository has a durable journal, so that its loss is noticed. If this fails, the next audit repeats it.
     pub(crate) fn mark_journal(folder: &dyn Folder) {
         if folder.open_file(JOURNAL_MARKER).is_err() && folder.append_file(JOURNAL_MARKER).is_ok() && sync_copy(folder).is_err() {
             let _ = folder.remove(JOURNAL_MARKER);
@@ -217,8 +225,10 @@ impl<'f> RecordFile<'f> {
         if is_name_durable {
             sync_copy(self.folder).inspect_err(|_| self.end_with_invalid_line())?;
         }
-        if self.name == JOURNAL {
+        if matches!(self.name, JOURNAL | OBJECT_JOURNAL) {
             let _never_read_again = self.folder.remove(INVENTORY);
+        }
+        if self.name == JOURNAL {
             Self::mark_journal(self.folder);
         }
         Ok(Tail { is_name_durable, ..tail })

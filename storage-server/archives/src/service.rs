@@ -53,6 +53,12 @@ pub trait Host: Send + Sync + 'static {
         false
     }
 
+    /// Whether archives may get journals, because no server can return to a program that lacks them.
+    #[doc(hidden)]
+    fn allows_journals(&self) -> bool {
+        false
+    }
+
     /// The leftover of a move that has ended, and its home. `None` also if that cannot be found out now.
     async fn pair(&self, _id: MoveId) -> Option<Pair> {
         None

@@ -238,7 +238,7 @@ impl Section {
     /// The objects in its range that have no file. The state has `known` of its files.
     pub(crate) fn vanished(&self, state: &State, known: usize) -> Vec<ObjectName> {
         let has_others = matches!(self.scope, Scope::AllExcept(_));
-        let others = || state.other_names().take(if has_others { usize::MAX } else { 0 });
+        let others = || state.others().map(|(name, _)| name).take(if has_others { usize::MAX } else { 0 });
         if self.objects(state).count() + others().count() == known {
             return Vec::new();
         }

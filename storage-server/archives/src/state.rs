@@ -4,8 +4,9 @@
 //! The state is the only table of objects in memory. Whether the files match it is a separate question, whose answer is the
 //! [damage](crate::store) of the copy.
 //!
-//! With a journal, a copy has a [`History`]. A mirrored copy without one has *removals* instead: the objects that were deleted or
-//! replaced, until the mirror knows of that. Without either, a deleted object would look like one that the copy has lost.
+//! With a journal, a copy has a [`History`]. A deleted object must not look like one that the copy has lost. So a repository has its
+//! trash, and the format `objects` has *removals*: the objects that were deleted or replaced. A copy without a journal has removals
+//! only until its mirror knows of them.
 
 mod catalogue;
 mod expiry;
@@ -22,10 +23,11 @@ use bursar_domain::{
     repository::{self, RestorePoint, Terms},
 };
 use bursar_protocol::{OBJECTS_MAX, ObjectInfo, ObjectKind, ObjectName};
+use serde::{Deserialize, Serialize};
 
 pub(crate) use catalogue::{Catalogue, MassDeletions, Object};
 pub(crate) use expiry::Expiry;
-pub(crate) use history::{Fact, Head, History, Position, Rollback};
+pub(crate) use history::{Changed, Fact, Head, History, Position, Rollback};
 pub(crate) use periods::Periods;
 pub(crate) use stored::Stored;
 
@@ -36,17 +38,33 @@ pub(crate) const MIRRORED_OBJECTS_MAX: u64 = 2 * repository::OBJECTS_MAX;
 const RECENT_MIN: usize = 1_000;
 const OBJECTS_PER_RECENT: usize = 16;
 
+/// The format of an archive, which says what the names of its objects mean.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Format {
+    /// A name has a key and a time, and never gets other contents.
+    #[default]
+    Restic,
+    /// The device chooses the names, and can use one again. There is no trash.
+    Objects,
+}
+
 #[derive(Default, PartialEq, Eq)]
 pub(crate) struct State {
+    /// An inventory does not know it, and takes all names for those of a repository that look so.
+    format: Format,
     /// The objects with the names of a repository.
     catalogue: Catalogue,
     others: BTreeMap<ObjectName, Entry>,
+    /// The [fingerprints](fingerprint) of `others`, combined with XOR.
+    others_digest: u128,
     /// Of all objects.
     bytes: u128,
     pub(crate) seal: Option<Generation>,
     /// Each change raises it by one. Of two states of a copy, the one with the higher version is newer.
     pub(crate) version: u64,
-    /// Each [`removal`] with the version that made it. `None` if the copy is not mirrored.
+    /// Each [`removal`] with the version that made it, or in the format `objects` with the number of the position before it. `None` if
+    /// the copy records none.
     pub(crate) removals: Option<BTreeMap<Hash, u64>>,
     /// `None` if the copy has no journal.
     history: Option<History>,
@@ -78,6 +96,10 @@ pub(crate) enum Change {
 /// Identifies an object with these contents that was deleted or replaced.
 pub(crate) fn removal(name: &ObjectName, hash: Hash) -> Hash {
     Hash(blake3::keyed_hash(&hash.0, name.as_str().as_bytes()).into())
+}
+
+fn fingerprint(name: &ObjectName, entry: Entry) -> u128 {
+    u128::from_be_bytes(*removal(name, entry.hash.unwrap_or(Hash::ZERO)).0.first_chunk().expect("32 bytes"))
 }
 
 /// Stands for the records that a damaged journal has lost. It has no file, so it is damage until the history of the other copy
@@ -113,9 +135,11 @@ impl Entry {
     }
 }
 
-/// `None` if the object does not belong into the catalogue.
-fn in_catalogue(name: &ObjectName) -> Option<Stored> {
-    Stored::parse(name).filter(|stored| *stored != Stored::MERGE_MARKER)
+impl Format {
+    /// `None` if the object does not belong into the catalogue.
+    fn in_catalogue(self, name: &ObjectName) -> Option<Stored> {
+        Stored::parse(name).filter(|stored| self == Self::Restic && *stored != Stored::MERGE_MARKER)
+    }
 }
 
 impl State {
@@ -128,8 +152,9 @@ impl State {
     }
 
     /// An empty one with a journal.
-    pub(crate) fn with_history() -> Self {
-        Self { history: Some(History::default()), ..Self::default() }
+    pub(crate) fn with_history(format: Format) -> Self {
+        let removals = (format == Format::Objects).then(BTreeMap::new);
+        Self { format, removals, history: Some(History::default()), ..Self::default() }
     }
 
     pub(crate) const fn history(&self) -> Option<&History> {
@@ -138,6 +163,30 @@ impl State {
 
     pub(crate) const fn has_journal(&self) -> bool {
         self.history.is_some()
+    }
+
+    /// `None` if the copy has no journal.
+    pub(crate) fn format(&self) -> Option<Format> {
+        self.has_journal().then_some(self.format)
+    }
+
+    pub(crate) fn has_restic_journal(&self) -> bool {
+        self.format() == Some(Format::Restic)
+    }
+
+    pub(crate) fn has_object_journal(&self) -> bool {
+        self.format() == Some(Format::Objects)
+    }
+
+    /// Whether the copy has recorded that an object with these contents was deleted or replaced.
+    pub(crate) fn has_removed(&self, name: &ObjectName, entry: Entry) -> bool {
+        let removals = self.removals.as_ref().zip(entry.hash);
+        removals.is_some_and(|(removals, hash)| removals.contains_key(&removal(name, hash)))
+    }
+
+    /// Whether a file with this header is that of a deleted object. A disk in an older state brings such files back.
+    pub(crate) fn is_deleted(&self, name: &ObjectName, found: Entry) -> bool {
+        self.has_object_journal() && self.get(name).is_none() && self.has_removed(name, found)
     }
 
     pub(crate) fn head(&self) -> Head {
@@ -183,7 +232,11 @@ impl State {
     /// It is the same for two copies that show the same objects, and have given up the same ones.
     pub(crate) fn visible_digest(&self) -> Hash {
         let mut hasher = blake3::Hasher::new();
-        hasher.update(&self.catalogue.visible_digest.to_be_bytes());
+        let objects = match self.format {
+            Format::Restic => self.catalogue.visible_digest,
+            Format::Objects => self.others_digest,
+        };
+        hasher.update(&objects.to_be_bytes());
         for upload in self.history().iter().flat_map(|history| &history.given_up) {
             hasher.update(upload.name().as_str().as_bytes());
         }
@@ -201,13 +254,36 @@ impl State {
         Hash(hasher.finalize().into())
     }
 
-    /// Begins a history, unless the state has one. Several files of one upload become one object and its spares.
-    pub(crate) fn start_history(&mut self) {
-        if self.has_journal() {
+    /// Begins a history, unless the state has one of this format.
+    pub(crate) fn start_history(&mut self, format: Format) {
+        if self.format() == Some(format) {
             return;
         }
         self.history = Some(History::default());
         self.version += 1;
+        self.change_format(format);
+        match format {
+            Format::Restic => self.join_twins(),
+            Format::Objects => self.removals.get_or_insert_default().values_mut().for_each(|number| *number = 0),
+        }
+    }
+
+    fn change_format(&mut self, format: Format) {
+        if format == self.format {
+            return;
+        }
+        let misplaced = Vec::from_iter(self.objects().filter(|(name, _)| Stored::parse(name).is_some()));
+        for (name, _) in &misplaced {
+            self.set(name, None);
+        }
+        self.format = format;
+        for (name, entry) in misplaced {
+            self.set(&name, Some(entry));
+        }
+    }
+
+    /// Several files of one upload become one object and its spares.
+    fn join_twins(&mut self) {
         let is_twin =
             |object: &Object<'_>| self.catalogue.counterpart(object.file).is_some_and(|first| first.file != object.file);
         let twins = Vec::from_iter(self.catalogue.all().filter(is_twin).map(|twin| (twin.file, twin.entry)));
@@ -237,17 +313,18 @@ impl State {
 
     /// The change that gives an object this entry. Without `periods`, it keeps those that it has, or gets those of its name.
     pub(crate) fn change_of(&self, name: ObjectName, entry: Entry, periods: Option<Periods>) -> Change {
-        let Some(file) = in_catalogue(&name).filter(|file| self.has_journal() && !file.is_lock()) else {
+        let Some(file) = self.format.in_catalogue(&name).filter(|file| self.has_journal() && !file.is_lock()) else {
             return Change::Put(name, entry);
         };
         let periods = periods.or_else(|| Some(self.catalogue.get(file)?.periods.clone()));
         Change::Object(name, entry, periods.unwrap_or_else(|| Periods::of_name(file)))
     }
 
-    /// The locks, and the objects whose names are not those of a repository.
+    /// What the copies of a repository do not share: the locks, and the objects whose names are not those of a repository.
     pub(crate) fn local_objects(&self) -> impl Iterator<Item = (ObjectName, Entry)> {
-        let others = self.others.iter().map(|(name, entry)| (name.clone(), *entry));
-        self.catalogue.of_kind(ObjectKind::Locks).map(|lock| (lock.name(), lock.entry)).chain(others)
+        let others = (self.format == Format::Restic).then(|| self.others()).into_iter().flatten();
+        let locks = self.catalogue.of_kind(ObjectKind::Locks).map(|lock| (lock.name(), lock.entry));
+        locks.chain(others.map(|(name, entry)| (name.clone(), entry)))
     }
 
     pub(crate) const fn catalogue(&self) -> &Catalogue {
@@ -255,7 +332,7 @@ impl State {
     }
 
     pub(crate) fn get(&self, name: &ObjectName) -> Option<Entry> {
-        match in_catalogue(name) {
+        match self.format.in_catalogue(name) {
             Some(file) => self.catalogue.get(file).map(|object| object.entry),
             None => self.others.get(name).copied(),
         }
@@ -269,21 +346,21 @@ impl State {
 
     /// The [`objects`](Self::objects) that follow `last`, which need not exist.
     pub(crate) fn objects_after(&self, last: Option<&ObjectName>) -> impl Iterator<Item = (ObjectName, Entry)> {
-        let last_file = last.and_then(in_catalogue);
+        let last_file = last.and_then(|last| self.format.in_catalogue(last));
         let last_other = if last_file.is_none() { last } else { None };
         let files = last_other.is_none().then(|| self.catalogue.after(last_file)).into_iter().flatten();
         let others = self.others.range::<ObjectName, _>((last_other.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
         files.map(|object| (object.name(), object.entry)).chain(others.map(|(name, entry)| (name.clone(), *entry)))
     }
 
-    /// The names that are not in the catalogue.
-    pub(crate) fn other_names(&self) -> impl Iterator<Item = &ObjectName> {
-        self.others.keys()
+    /// The objects that are not in the catalogue. In the format `objects`, that is all of them.
+    pub(crate) fn others(&self) -> impl Iterator<Item = (&ObjectName, Entry)> {
+        self.others.iter().map(|(name, entry)| (name, *entry))
     }
 
-    /// How many objects clients may store. Without a journal, each pass of a mirror or a move lists all of them.
-    pub(crate) const fn objects_max(&self) -> u64 {
-        if self.has_journal() { repository::OBJECTS_MAX } else { OBJECTS_MAX }
+    /// How many objects clients may store. Only a repository with a journal has shards.
+    pub(crate) fn objects_max(&self) -> u64 {
+        if self.has_restic_journal() { repository::OBJECTS_MAX } else { OBJECTS_MAX }
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -306,11 +383,7 @@ impl State {
             Change::Delete(ref name) => self.replace(name, None),
             Change::Seal(generation) => self.seal = self.seal.max(Some(generation)),
             Change::RecordRemovals(is_on) => self.removals = is_on.then(|| self.removals.take().unwrap_or_default()),
-            Change::Removal(removal, version) => {
-                if let Some(removals) = &mut self.removals {
-                    removals.insert(removal, version);
-                }
-            }
+            Change::Removal(removal, version) => self.record_removal(removal, version),
             Change::Mirrored(until) => {
                 if let Some(removals) = &mut self.removals {
                     removals.retain(|_, version| *version > until);
@@ -322,15 +395,19 @@ impl State {
         }
         let recent_max = RECENT_MIN + self.len() / OBJECTS_PER_RECENT;
         if let Some(history) = &mut self.history {
-            if let Some(file) = change.object().and_then(Stored::parse).filter(|file| !file.is_lock()) {
-                history.note_change(file.upload());
+            let changed = change.object().and_then(|name| match self.format {
+                Format::Restic => Stored::parse(name).filter(|file| !file.is_lock()).map(|file| Changed::Upload(file.upload())),
+                Format::Objects => Some(Changed::Object(name.clone())),
+            });
+            if let Some(changed) = changed {
+                history.note_change(changed);
             }
             history.forget_all_but(recent_max);
         }
     }
 
     fn describe(&mut self, name: &ObjectName, entry: Entry, periods: &Periods) {
-        let Some(file) = in_catalogue(name) else { return };
+        let Some(file) = self.format.in_catalogue(name) else { return };
         let former = self.catalogue.insert(file, entry, periods.clone());
         self.count(former, Some(entry));
         if let Some(history) = self.history.as_mut().filter(|_| periods.is_visible(None)) {
@@ -338,30 +415,52 @@ impl State {
         }
     }
 
-    /// Beyond the limit, a removal is not recorded, and its object comes back from the mirror.
     fn replace(&mut self, name: &ObjectName, entry: Option<Entry>) {
         let former = self.set(name, entry);
-        let Some(removals) = &mut self.removals else { return };
-        if let Some(hash) = former.and_then(|former| former.hash)
-            && (removals.len() as u64) < OBJECTS_MAX
-            && Stored::may_be_lasting(name)
-        {
-            removals.insert(removal(name, hash), self.version);
+        let Some(removals) = &self.removals else { return };
+        if let Some(hash) = former.and_then(|former| former.hash) {
+            if self.format == Format::Objects {
+                self.record_removal(removal(name, hash), self.head().number());
+            } else if (removals.len() as u64) < OBJECTS_MAX && Stored::may_be_lasting(name) {
+                self.record_removal(removal(name, hash), self.version);
+            }
         }
-        if let Some(hash) = entry.and_then(|entry| entry.hash) {
+        if let Some((removals, hash)) = self.removals.as_mut().zip(entry.and_then(|entry| entry.hash)) {
             removals.remove(&removal(name, hash));
+        }
+    }
+
+    /// Beyond the limit, it forgets the older half. A copy that still has one of those objects then brings it back.
+    fn record_removal(&mut self, removal: Hash, number: u64) {
+        let Some(removals) = &mut self.removals else { return };
+        removals.insert(removal, number);
+        if removals.len() as u64 > OBJECTS_MAX {
+            let mut numbers = Vec::from_iter(removals.values().copied());
+            numbers.sort_unstable();
+            let median = numbers[numbers.len() / 2];
+            removals.retain(|_, number| *number > median);
         }
     }
 
     /// Returns the former entry.
     fn set(&mut self, name: &ObjectName, entry: Option<Entry>) -> Option<Entry> {
-        let former = match (in_catalogue(name), entry) {
+        let former = match (self.format.in_catalogue(name), entry) {
             (Some(file), Some(entry)) => self.catalogue.insert(file, entry, Periods::of_name(file)),
             (Some(file), None) => self.catalogue.remove(file),
-            (None, Some(entry)) => self.others.insert(name.clone(), entry),
-            (None, None) => self.others.remove(name),
+            (None, _) => self.set_other(name, entry),
         };
         self.count(former, entry);
+        former
+    }
+
+    fn set_other(&mut self, name: &ObjectName, entry: Option<Entry>) -> Option<Entry> {
+        let former = match entry {
+            Some(entry) => self.others.insert(name.clone(), entry),
+            None => self.others.remove(name),
+        };
+        for changed in former.into_iter().chain(entry) {
+            self.others_digest ^= fingerprint(name, changed);
+        }
         former
     }
 

@@ -64,6 +64,7 @@ use accounts::{Account, Accounts};
 pub(crate) use accounts::{Limits, Reservation};
 pub(crate) use commit::{Edit, NewFile};
 pub(crate) use comparison::SectionReader;
+pub(crate) use history::check_same_format;
 use locked::CopyLocks;
 pub(crate) use locked::{CopyLock, LockedCopy};
 pub use mirroring::ChangedCopies;
@@ -113,7 +114,7 @@ impl From<StoreError> for ArchiveRefusal {
 pub struct Batching {
     pub bytes: usize,
     pub objects: usize,
-    /// A copy with more objects is *large*. One job does not list all its files, and with a journal, its new ones go into shards.
+    /// A copy with more objects is *large*. One job does not list all its files, and the new ones of a repository with a journal go into shards.
     pub listed_objects: usize,
 }
 

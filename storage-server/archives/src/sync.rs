@@ -1,4 +1,4 @@
-//! Brings one copy of a repository up to date with another. It is the only way in which objects travel between two journals.
+//! Brings one copy of an archive up to date with another. It is the only way in which objects travel between two journals.
 //!
 //! ```text
 //! peer ── offer: what has changed ──> plan ──> fetch and show: packs, indexes, snapshots ──> one batch: hide, take the head
@@ -15,7 +15,8 @@
 //!
 //! A home that cannot catch up, because it has diverged or must not hide objects now, joins instead.
 //!
-//! Until its last batch, a sync only adds, in the order of restic. So a valid repository stays one wherever it is interrupted.
+//! Until its last batch, a sync only adds, in the order of restic. So a valid repository stays one wherever it is interrupted. The
+//! format `objects` has no trash, so a sync removes its deleted objects instead of hiding them.
 
 mod fetch;
 mod messages;
@@ -25,7 +26,7 @@ mod plan;
 mod repair;
 mod serving;
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use bursar_domain::{
     Hash, Timestamp,
@@ -33,14 +34,14 @@ use bursar_domain::{
     repository::{ExpiryRules, RestorePoint},
 };
 use bursar_macros::boxed;
-use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectKind};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectKind, ObjectName};
 use tokio::sync::OwnedMutexGuard;
 use tracing::{info, warn};
 
 use crate::{
     ArchiveStore, ClientError,
     repository::STALE_AFTER_MS,
-    state::{Change, Fact, Head, History, MIRRORED_OBJECTS_MAX, Object, State},
+    state::{Change, Fact, Format, Head, History, MIRRORED_OBJECTS_MAX, Object, State},
     store::{Edit, Limits, LockedCopy, StoreError},
 };
 pub(crate) use messages::{Operation, Request, Subject, Summary};
@@ -133,6 +134,7 @@ pub(crate) struct Replica<'r> {
     /// The store that counts the room. That of an [incoming](ArchiveStore::incoming) copy does not.
     pub(crate) room: ArchiveStore,
     pub(crate) copy: CopyId,
+    pub(crate) format: Format,
     pub(crate) limits: Limits,
     pub(crate) retention: Retention,
     pub(crate) peer_role: PeerRole,
@@ -161,6 +163,8 @@ struct Baseline {
     head: Head,
     last_rollback: Option<Timestamp>,
     has_other_changes: bool,
+    /// Whether the peer has deleted or replaced an object since its offer. Only the format `objects` then goes on with the others.
+    has_skipped: bool,
 }
 
 /// Keeps prunes from deleting while it exists.
@@ -184,7 +188,7 @@ impl Drop for Merging {
 }
 
 fn changed() -> ArchiveRefusal {
-    Code::ServerBusy.because("the repository has changed during the pass")
+    Code::ServerBusy.because("the archive has changed during the pass")
 }
 
 fn last_rollback(state: &State) -> Option<Timestamp> {
@@ -211,11 +215,12 @@ impl Baseline {
 
 impl Replica<'_> {
     /// Waits until no other transfer writes into the copy.
-    pub(crate) async fn begin(store: &ArchiveStore, copy: CopyId, limits: Limits) -> Self {
+    pub(crate) async fn begin(store: &ArchiveStore, copy: CopyId, format: Format, limits: Limits) -> Self {
         Self {
             store: store.clone(),
             room: store.clone(),
             copy,
+            format,
             limits,
             retention: Retention::default(),
             peer_role: PeerRole::Partner,
@@ -231,8 +236,9 @@ impl Replica<'_> {
         for wants_whole in [mode == Mode::Join, true] {
             let Some(pass) = self.prepare(peer, mode, wants_whole).await? else { return Ok(Outcome::Diverged) };
             let PlannedPass { summary, is_whole, .. } = pass;
-            let outcome = self.apply(peer, pass).await?;
-            if outcome != Outcome::Done || mode == Mode::Join || self.has_digest_of(summary, mode).await? {
+            let is_comparable = mode == Mode::Replace || (mode != Mode::Join && !pass.plan.has_better_entry);
+            let outcome = self.apply(peer, pass).await?.ok_or_else(changed)?;
+            if outcome != Outcome::Done || !is_comparable || self.has_digest_of(summary, mode).await? {
                 return Ok(outcome);
             }
             if is_whole {
@@ -251,7 +257,7 @@ impl Replica<'_> {
         let is_included = self.change(move |copy| Ok(copy.state().includes(head))).await?;
         if is_included && self.has_all_of(peer, head).await? {
             // A prune that has listed the snapshots of a former home can continue here.
-            if self.peer_role == PeerRole::FormerHome {
+            if self.peer_role == PeerRole::FormerHome && self.format == Format::Restic {
                 self.store.note_merge(self.copy, fence).await?;
                 self.take_restore_points(peer).await?;
             }
@@ -260,7 +266,7 @@ impl Replica<'_> {
         let _merging = Merging::begin(&self.store, self.copy, fence).await?;
         let is_behind = other.is_none_or(|other| other.includes_caller);
         if !is_behind || self.sync(peer, Mode::CatchUp).await? != Outcome::Done {
-            warn!(copy = %self.copy, "another copy of the repository has diverged, joining the two");
+            warn!(copy = %self.copy, "another copy of the archive has diverged, joining the two");
             self.sync(peer, Mode::Join).await?;
         }
         // Last, because the new objects can include locks.
@@ -295,15 +301,18 @@ impl Replica<'_> {
             let own = copy.state();
             let retention = Retention::of_merge(own, &offer.state);
             let lacks_lock = is_merge && retention.live_locks(&offer.state).any(|lock| own.catalogue().get(lock.file).is_none());
-            Ok(!lacks_lock && (head != Head::UNKNOWN || plan::knows_all_objects(own, &offer.state)))
+            let is_ancestor = head != Head::UNKNOWN;
+            let has_uploads = is_ancestor || plan::knows_all_objects(own, &offer.state);
+            Ok(!lacks_lock && has_uploads && plan::knows_other_objects(own, &offer.state, is_ancestor))
         };
         Ok(self.store.in_copy(self.copy, compare).await?)
     }
 
     async fn offer(&self, peer: &mut Peer, wants_whole: bool) -> Result<Offer, SyncError> {
         let caller = self.change(|copy| Ok(copy.state().head())).await?;
-        let encoded = peer.request(Operation::Changes { caller, wants_whole }).await?;
-        Ok(self.store.run(move |_| Ok(Offer::parse(&encoded))).await??)
+        let format = self.format;
+        let encoded = peer.request(Operation::Changes { caller, format, wants_whole }).await?;
+        Ok(self.store.run(move |_| Ok(Offer::parse(&encoded, format))).await??)
     }
 
     /// `None` if the copy has [diverged](Outcome::Diverged).
@@ -322,7 +331,8 @@ impl Replica<'_> {
         let peer_role = self.peer_role;
         let plan = move |copy: &mut LockedCopy<'_>| {
             let own = copy.state();
-            let mut baseline = Baseline { mode, head, last_rollback: last_rollback(own), has_other_changes: false };
+            let mut baseline =
+                Baseline { mode, head, last_rollback: last_rollback(own), has_other_changes: false, has_skipped: false };
             baseline.check(own)?;
             baseline = Baseline { head: own.head(), has_other_changes: false, ..baseline };
             let is_merge = matches!(peer_role, PeerRole::FormerHome | PeerRole::Ancestor);
@@ -361,8 +371,9 @@ impl Replica<'_> {
         Ok(offer)
     }
 
+    /// `None` if it has [skipped](Baseline::has_skipped) objects, and so has not reached the head of the offer.
     #[boxed]
-    pub(crate) async fn apply(&self, peer: &mut Peer, pass: PlannedPass) -> Result<Outcome, SyncError> {
+    pub(crate) async fn apply(&self, peer: &mut Peer, pass: PlannedPass) -> Result<Option<Outcome>, SyncError> {
         let PlannedPass { mut plan, mut baseline, retention, summary, is_whole } = pass;
         if is_whole || baseline.head.partial.is_some() {
             self.remove_useless_parts(&plan).await?;
@@ -384,15 +395,18 @@ impl Replica<'_> {
                 vec![Edit::fact(Fact::Head(partial))]
             })
         };
-        if plan.has_additions() {
+        if plan.has_additions() || (self.format == Format::Objects && !plan.removals.is_empty()) {
             self.commit(&mut baseline, begin).await?;
         }
         for stage in std::mem::take(&mut plan.additions) {
             plan.damaged_at_peer.extend(self.add(peer, &mut baseline, stage).await?);
         }
+        if baseline.has_skipped {
+            return Ok(None);
+        }
         let outcome = self.change(move |copy| finish(copy, plan, baseline, retention)).await?;
         self.store.note_usage(self.copy);
-        Ok(outcome)
+        Ok(Some(outcome))
     }
 
     async fn has_digest_of(&self, peer: Summary, mode: Mode) -> Result<bool, ArchiveRefusal> {
@@ -408,11 +422,12 @@ impl Replica<'_> {
         work: impl FnOnce(&mut LockedCopy<'_>) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, ArchiveRefusal> {
         let guard = Arc::clone(&self.guard);
+        let format = self.format;
         let horizon = self.retention.horizon;
         self.store
             .in_copy(self.copy, move |copy| {
                 guard()?;
-                copy.start_journal(horizon)?;
+                copy.start_journal(format, horizon)?;
                 work(copy)
             })
             .await
@@ -463,6 +478,24 @@ impl Retention {
     }
 }
 
+/// Removes objects that the device has deleted at the peer. It fails while one of them can repair an object that stays.
+fn remove_superseded(copy: &mut LockedCopy<'_>, names: &[ObjectName], mode: Mode) -> Result<(), StoreError> {
+    // No repair reads an incoming copy while its move runs.
+    if mode != Mode::Replace && !names.is_empty() {
+        let mut damaged = copy.damaged_entries();
+        let intact = Vec::from_iter(names.iter().filter(|name| damaged.remove(name).is_none()));
+        let needed: BTreeSet<_> = damaged.into_values().filter_map(|entry| entry.hash).collect();
+        let is_needed = |name: &&ObjectName| copy.state().get(name).and_then(|it| it.hash).is_some_and(|it| needed.contains(&it));
+        if let Some(name) = intact.into_iter().find(is_needed) {
+            return Err(Code::ServerBusy.because(format!("object {name} must first repair one with the same contents")).into());
+        }
+    }
+    for names in names.chunks(copy.store.batching().objects) {
+        copy.remove(names.to_vec())?;
+    }
+    Ok(())
+}
+
 /// Hides what the peer has deleted, and takes its history.
 fn finish(copy: &mut LockedCopy<'_>, plan: Plan, mut baseline: Baseline, retention: Retention) -> Result<Outcome, StoreError> {
     baseline.check(copy.state())?;
@@ -489,9 +522,7 @@ fn finish(copy: &mut LockedCopy<'_>, plan: Plan, mut baseline: Baseline, retenti
             return Ok(Outcome::Deferred);
         }
     }
-    for names in removals.chunks(copy.store.batching().objects) {
-        copy.remove(names.to_vec())?;
-    }
+    remove_superseded(copy, &removals, baseline.mode)?;
     if !losses.is_empty() {
         info!(copy = %copy.id, objects = losses.len(), "dropping damaged objects whose loss was accepted for the other copy");
         copy.give_up(losses)?;

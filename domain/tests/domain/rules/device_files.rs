@@ -328,9 +328,8 @@ fn promotion_suspends_until_the_running_backup_has_ended() {
 fn late_report_of_the_former_home_ends_the_suspension() {
     let mut fleet = lost_home(2);
     let copy = fleet.archive(FIRST).home.copy;
-    let released = |runs: u8| {
-        Report::Client(ClientReport::LocksReleased { copy, locks: (0..runs).map(|run| Hash([run; 32])).collect() })
-    };
+    let released =
+        |runs: u8| Report::Client(ClientReport::LocksReleased { copy, locks: (0..runs).map(|run| Hash([run; 32])).collect() });
     assert_eq!(rebuild(&mut fleet), Some(Restriction::EarlierRuns));
 
     fleet.report(ServerId(1), released(1));

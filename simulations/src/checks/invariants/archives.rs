@@ -9,9 +9,9 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use bursar_domain::archive::{Archive, CopyId, Damage, Location, Status};
+use bursar_domain::archive::{Archive, CopyId, Location, Status};
 use bursar_domain::store_point::StorePoint;
-use bursar_domain::{ArchiveId, Cursor, DestinationId, Hash, State, mirror};
+use bursar_domain::{ArchiveId, Cursor, DestinationId, Hash, State};
 use bursar_protocol::ObjectName;
 use bytes::Bytes;
 
@@ -50,9 +50,6 @@ pub(super) fn check_new(state: &State, fleet: &Fleet, backups: &Backups) -> Resu
     }
     // A node can issue a ticket and stop before its newest records are compared.
     for ((archive, name), acknowledged) in backups.objects.iter().filter(|(_, acknowledged)| acknowledged.since <= revision) {
-        if acknowledged.stored.is_none() && backups.mirrors.were_stopped {
-            continue;
-        }
         let homeless = || broken(INTACT, format!("at revision {revision}, {archive} with the object {name} has no home"));
         let (path, files, is_reported) = homes.get(archive).ok_or_else(homeless)?;
         let file = files.get(&file_of_object(name)).and_then(Option::as_ref);
@@ -125,9 +122,8 @@ pub(super) fn check_final(
     fault_context: &dyn FaultContext,
 ) -> Result<(), InvariantViolation> {
     let stays_damaged = |archive: &Archive| may_stay_damaged(state, fleet, fault_context, archive);
-    let keeps_copies = |archive: &Archive| stays_damaged(archive) || has_only_returned_damage(state, backups, archive);
     for row in state.moves().iter() {
-        let is_kept = state.archives().get(row.archive).is_some_and(|archive| keeps_copies(archive));
+        let is_kept = state.archives().get(row.archive).is_some_and(|archive| stays_damaged(archive));
         if row.stage.is_active() || (row.cleanup.is_some() && !is_kept) {
             return Err(broken(FINISH, format!("{} is {:?}, with the cleanup {:?}", row.id, row.stage, row.cleanup)));
         }
@@ -158,9 +154,6 @@ pub(super) fn check_final(
                 return Err(broken(FINISH, format!("the object {name} of {} is not repaired", archive.id)));
             }
         }
-        if keeps_copies(archive) {
-            continue;
-        }
         let (guid, home) = (archive.guid.to_string(), directory_of_copy(state, archive.home));
         for store_point in state.store_points().iter() {
             let (disks, path) = (fleet.disks_of(store_point.server), directory_of(store_point));
@@ -189,14 +182,6 @@ pub(super) fn may_stay_damaged(state: &State, fleet: &Fleet, fault_context: &dyn
     let (process, path) = (fleet.process_of(archive.home.server), store_point_of(state, archive.home).path.as_str());
     archive.damage.is_some()
         && (fault_context.archive_disk_ever_failed(process, path) || fault_context.both_inventories_ever_failed(process, path))
-}
-
-/// Nothing can repair deleted objects that have come back as damage. Like all damage, they keep the leftover copies.
-fn has_only_returned_damage(state: &State, backups: &Backups, archive: &Archive) -> bool {
-    let Some(Damage::Objects { count, first }) = &archive.damage else { return false };
-    let source = mirror::source_of(state, archive).unwrap_or(archive);
-    let returned: Vec<_> = backups.may_return_damaged(source.id).map(ObjectName::to_string).collect();
-    returned.contains(first) && *count <= returned.len() as u64
 }
 
 /// A vanished file does not count, although it stays durable until its directory is synced.

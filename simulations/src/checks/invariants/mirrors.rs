@@ -118,12 +118,7 @@ fn recorded_losses(files: &Files) -> Vec<ObjectKey> {
     recorded.map(|stored| stored.key).filter(|key| !with_file.contains(key)).collect()
 }
 
-pub(super) fn check_final(
-    state: &State,
-    fleet: &Fleet,
-    backups: &Backups,
-    fault_context: &dyn FaultContext,
-) -> Result<(), InvariantViolation> {
+pub(super) fn check_final(state: &State, fleet: &Fleet, fault_context: &dyn FaultContext) -> Result<(), InvariantViolation> {
     for source in sources(state) {
         let health = mirror::health(state, source);
         let Some((row, phase)) = health.and_then(|health| Some((health.mirror?, health.phase))) else {
@@ -133,12 +128,8 @@ pub(super) fn check_final(
         if phase == Phase::Damaged && may_stay_damaged(state, fleet, fault_context, source) {
             continue;
         }
-        let returned: Vec<_> = backups.may_return_damaged(source.id).filter(|_| phase == Phase::Damaged).collect();
-        let is_returned = |file: &str| returned.iter().any(|name| file.ends_with(&name.to_string()));
         let [own, mirrored] = [source, row].map(|archive| lasting_files(state, fleet, archive));
-        if let Some(name) =
-            own.keys().chain(mirrored.keys()).find(|name| own.get(*name) != mirrored.get(*name) && !is_returned(name))
-        {
+        if let Some(name) = own.keys().chain(mirrored.keys()).find(|name| own.get(*name) != mirrored.get(*name)) {
             let (in_source, in_mirror) = (own.contains_key(name), mirrored.contains_key(name));
             let place = if in_source && in_mirror {
                 "differs"
@@ -149,7 +140,7 @@ pub(super) fn check_final(
             };
             return Err(broken(CATCH_UP, format!("{}, the mirror of {}, is {phase:?}, and {name} {place}", row.id, source.id)));
         }
-        if returned.is_empty() && (phase != Phase::InSync || source.damage.is_some()) {
+        if phase != Phase::InSync || source.damage.is_some() {
             let detail =
                 format!("{} equals {}, but is {phase:?}; the source has the damage {:?}", row.id, source.id, source.damage);
             return Err(broken(CATCH_UP, detail));

@@ -37,7 +37,10 @@ use tracing::warn;
 
 use crate::{member::AgreedLevel, settings::Settings};
 
-pub(super) use self::{clients::Clients, stores::Outputs};
+pub(super) use self::{
+    clients::Clients,
+    stores::{Inputs, Outputs},
+};
 use self::{jobs::Job, keyed_tasks::KeyedTasks};
 pub(super) use self::{
     reporter::{Reporter, Reports},

@@ -1,4 +1,4 @@
-//! The move of a repository that has a journal: sync until little remains, seal, and sync once more with the locks.
+//! The move of an archive that has a journal: sync until little remains, seal, and sync once more with the locks.
 
 use bursar_domain::{
     archive::CopyId,
@@ -11,6 +11,7 @@ use super::{Copied, CopyError, OnDamage, Settling, SourceClient, inconsistent};
 use crate::{
     ArchiveStore,
     layout::PART,
+    state::Format,
     store::{Limits, measure},
     sync::{Mode, PeerRole, Replica, SyncError},
 };
@@ -30,11 +31,13 @@ pub(super) async fn copy(
     mut source: SourceClient,
     target: &ArchiveStore,
     copy: CopyId,
+    format: Format,
     limits: Limits,
     progress: &(dyn Fn(u64) + Send + Sync),
 ) -> Result<Copied, CopyError> {
     let progress = || progress(target.account(|accounts| accounts.incoming(copy)).unwrap_or(0));
-    let mut replica = Replica { store: target.incoming(copy), progress: &progress, ..Replica::begin(target, copy, limits).await };
+    let mut replica =
+        Replica { store: target.incoming(copy), progress: &progress, ..Replica::begin(target, copy, format, limits).await };
     replica.store.compare_files(copy).await?;
     let resumed_bytes = count_files(&replica).await?;
     let mut settling = Settling::begin();

@@ -1,4 +1,4 @@
-//! The two copies of a repository of which at least one has a journal. Their heads say which is behind, and a
+//! The two copies of an archive of which at least one has a journal, or may get one. Their heads say which is behind, and a
 //! [sync](crate::sync) brings that up to date.
 
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use tracing::info;
 use super::Linked;
 use crate::{
     ClientError,
-    state::Head,
+    state::{Format, Head},
     store::Limits,
     sync::{Mode, Outcome, Peer, PeerRole, Replica, Retention, Summary},
 };
@@ -25,17 +25,15 @@ pub(super) struct Journals {
 }
 
 impl Journals {
-    /// `None` if neither copy has a journal.
+    /// `None` if both copies must keep their inventories for now. A repository gets its journal with its terms.
     pub(super) async fn find(own: &Linked, looks_at_files: bool) -> Result<Option<Self>, ClientError> {
-        if !own.pairing.is_repository {
-            return Ok(None);
-        }
         let mut peer = own.peer();
         // First, so that an unreachable server causes no work on the disk.
         peer.open().await?;
         let head = own.store().head(own.copy()).await?;
         let other = peer.compare(head.unwrap_or_default(), looks_at_files).await?;
-        Ok((head.is_some() || other.is_some()).then_some(Self { peer, other }))
+        let may_convert = own.format() == Format::Objects && own.mirrors.0.host.allows_journals();
+        Ok((head.is_some() || other.is_some() || may_convert).then_some(Self { peer, other }))
     }
 
     /// For a source. Whether either copy has damage does not matter.
@@ -54,7 +52,9 @@ impl Journals {
     pub(super) async fn send(mut self, own: &Linked) -> Result<Comparison, ClientError> {
         let other = self.other.map_or(Head::UNKNOWN, |other| other.head);
         let horizon = own.retention().horizon;
-        let is_included = own.change(move |copy| Ok(copy.start_journal(horizon).map(|()| copy.state().includes(other))?)).await?;
+        let format = own.format();
+        let is_included =
+            own.change(move |copy| copy.start_journal(format, horizon).map(|()| copy.state().includes(other))).await?;
         if !is_included {
             return Ok(Comparison::SourceLacksObjects);
         }
@@ -91,9 +91,13 @@ impl Linked {
         let own = self.clone();
         let limits = Limits::of_transfer(self.hosted.quota, self.pairing.reserve_percent);
         let guard = Arc::new(move || own.check_may_write());
-        let replica = Replica::begin(self.store(), self.copy(), limits).await;
+        let replica = Replica::begin(self.store(), self.copy(), self.format(), limits).await;
         let peer_role = if self.pairing.role == Role::TakingBack { PeerRole::Successor } else { PeerRole::Partner };
         Replica { guard, peer_role, retention: self.retention(), ..replica }
+    }
+
+    const fn format(&self) -> Format {
+        if self.pairing.is_repository { Format::Restic } else { Format::Objects }
     }
 
     fn retention(&self) -> Retention {
@@ -107,7 +111,7 @@ impl Linked {
         }
     }
 
-    /// A mirror with a history needs no record of removals.
+    /// The mirror of a repository with a history needs no record of removals.
     async fn note_equal(&self) -> Result<Comparison, ClientError> {
         self.store().record_removals(self.copy(), false).await?;
         Ok(EQUAL)

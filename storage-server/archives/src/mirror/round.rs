@@ -67,7 +67,7 @@ impl Round<'_> {
                 Ok(Outcome::Rebuilt)
             }
             Role::TakingBack if needs.pass => {
-                // The failback can have ended since the start of the round.
+                // The failback can have ended during the repair.
                 let link = mirrors.link(copy);
                 let pairing = link.as_ref().and_then(|link| link.pairing.as_ref()).filter(|pairing| pairing.role == role);
                 let Some(seal) = pairing.and_then(|pairing| pairing.seal) else { return Ok(Outcome::Done) };

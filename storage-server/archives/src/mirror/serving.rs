@@ -32,6 +32,7 @@ impl Mirrors {
             let MirrorRequest { from, to, operation } = match request {
                 Request::Released(request) => request,
                 Request::Extension(request) => {
+                    let request = sync::Request::complete(request, &mut channel.receiver).await?;
                     self.answer_sync(peer, request, sender).await?;
                     continue;
                 }

@@ -92,8 +92,9 @@ fn write_repository(copy: &dyn Folder, state: &State, at: Option<Timestamp>, out
 }
 
 fn read_records(copy: &dyn Folder) -> io::Result<Contents> {
-    let is_journal = RecordFile::has_journal(copy)?;
-    let mut contents = match RecordFile::own(copy, is_journal).read() {
+    let format = RecordFile::journal_format(copy)?;
+    let is_journal = format.is_some();
+    let mut contents = match RecordFile::own(copy, format).read() {
         // Without it, the trash would be exported too.
         Err(error) if is_journal && !is_damage(&error) => return Err(error),
         read => read.ok().flatten().unwrap_or_default(),

@@ -13,6 +13,7 @@ use bursar_protocol::{
 };
 use bytes::Bytes;
 use tokio::time::timeout;
+use tracing::debug;
 
 use super::{ArchiveService, End, HostedStorePoint};
 use crate::{
@@ -51,6 +52,13 @@ impl ArchiveService {
         let (store, sender, _in_use) = (&hosted.store, &mut channel.sender, activity.work());
         let _permit = sender.during(self.permits.for_request(copy.guid)).await??;
         store.note_client();
+        // A full disk must still take deletions, so the request goes on with the inventory.
+        if is_write
+            && self.host.allows_journals()
+            && let Err(error) = sender.during(store.convert_objects(copy, ticket.fence)).await?
+        {
+            debug!(%copy, %error, "cannot give an archive its journal");
+        }
         let record = |read, deleted| self.host.record_access(copy.guid, AccessSummary { by, credential: None, read, deleted });
         let only = |name: &ObjectName| Some(ObjectSummary { count: 1, first: name.to_string() });
         match request.operation {

@@ -59,7 +59,10 @@ impl ArchiveService {
         let sender = &mut channel.sender;
         match request {
             Request::Released(request) => self.answer_copy(peer, request, sender).await?,
-            Request::Extension(request) => self.answer_sync(peer, request, sender).await?,
+            Request::Extension(request) => {
+                let request = sync::Request::complete(request, &mut channel.receiver).await?;
+                self.answer_sync(peer, request, sender).await?;
+            }
         }
         Ok(sender.send(&ArchiveResponse::Done).await?)
     }

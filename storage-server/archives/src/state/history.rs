@@ -1,4 +1,4 @@
-//! Where a copy stands in the history of its repository. It tells a copy that is behind from one that has diverged.
+//! Where a copy stands in the history of its archive. It tells a copy that is behind from one that has diverged.
 //!
 //! Each change of what clients see gets a [`Position`]. A *run* is a series of them that one process has made without a gap. A copy
 //! remembers how far it has each run, so it knows for any position whether it includes it, and needs no record of what has expired.
@@ -18,6 +18,7 @@ use bursar_domain::{
     Timestamp,
     repository::{JournalHead, RestorePoint},
 };
+use bursar_protocol::ObjectName;
 use serde::{Deserialize, Serialize};
 
 use super::Stored;
@@ -86,13 +87,21 @@ pub(crate) struct History {
     corrected: Option<RangeInclusive<Timestamp>>,
     /// The last number of each run.
     runs: BTreeMap<u64, u64>,
-    /// The latest positions, each followed by the uploads that have changed since. It has no gaps.
+    /// The latest positions, each followed by what has changed since. It has no gaps.
     recent: VecDeque<Recent>,
 }
 
 enum Recent {
     Position(Position),
+    Change(Changed),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Changed {
+    /// In a repository.
     Upload(Stored),
+    /// In the format `objects`.
+    Object(ObjectName),
 }
 
 /// What is recent depends on the last checkpoint.
@@ -120,6 +129,11 @@ impl fmt::Display for Position {
 
 impl Head {
     pub(crate) const UNKNOWN: Self = Self { position: None, partial: None };
+
+    /// That of its position, or 0.
+    pub(crate) fn number(self) -> u64 {
+        self.position.map_or(0, |position| position.number)
+    }
 
     /// Whether a position says exactly what the copy shows.
     pub(crate) const fn is_settled(self) -> bool {
@@ -151,14 +165,14 @@ impl History {
         Some(JournalHead { run: run as u32, number: *self.runs.get(&run)?, earlier_number })
     }
 
-    /// The uploads that have changed since a position. `None` unless it is recent.
-    pub(crate) fn changed_since(&self, position: Position) -> Option<BTreeSet<Stored>> {
+    /// What has changed since a position. `None` unless it is recent.
+    pub(crate) fn changed_since(&self, position: Position) -> Option<BTreeSet<Changed>> {
         let mut changed = BTreeSet::new();
         for recent in self.recent.iter().rev() {
             match recent {
                 Recent::Position(known) if *known == position => return Some(changed),
                 Recent::Position(_) => {}
-                Recent::Upload(upload) => _ = changed.insert(*upload),
+                Recent::Change(change) => _ = changed.insert(change.clone()),
             }
         }
         None
@@ -205,7 +219,7 @@ impl History {
             }
             Fact::GivenUp(upload) => {
                 self.given_up.insert(upload);
-                self.note_change(upload);
+                self.note_change(Changed::Upload(upload));
             }
             Fact::Horizon(horizon) => self.horizon = self.horizon.max(horizon),
             Fact::Corrected { first, last } => {
@@ -236,14 +250,14 @@ impl History {
         }
     }
 
-    pub(super) fn note_change(&mut self, upload: Stored) {
+    pub(super) fn note_change(&mut self, changed: Changed) {
         if !self.recent.is_empty() {
-            self.recent.push_back(Recent::Upload(upload));
+            self.recent.push_back(Recent::Change(changed));
         }
     }
 
     pub(super) fn forget_all_but(&mut self, recent_max: usize) {
-        while self.recent.len() > recent_max || matches!(self.recent.front(), Some(Recent::Upload(_))) {
+        while self.recent.len() > recent_max || matches!(self.recent.front(), Some(Recent::Change(_))) {
             self.recent.pop_front();
         }
     }
@@ -255,7 +269,7 @@ mod tests {
 
     use super::*;
 
-    const UPLOAD: Stored = Stored { key: ObjectKey::CONFIG, arrived: Timestamp(1), deleted: None };
+    const UPLOAD: Changed = Changed::Upload(Stored { key: ObjectKey::CONFIG, arrived: Timestamp(1), deleted: None });
 
     const fn position(run: u64, number: u64) -> Position {
         Position { run, number, chain: 0 }

@@ -23,6 +23,7 @@ pub(crate) struct Account {
     /// Includes the objects that are damaged or missing.
     pub(super) size: Size,
     pub(super) seal: Option<Generation>,
+    pub(super) has_journal: bool,
     /// Each of them is in the state.
     pub(super) damaged: BTreeSet<ObjectName>,
     /// Until when the reads of these damaged objects wait for a repair.

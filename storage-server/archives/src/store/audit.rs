@@ -3,7 +3,7 @@
 //! An *audit* reads the records, and lists the directories. An object is damaged if it has no file, no known hash, or
 //! the file of another object with its name. A file without an entry is added: a put records its object only after that is durable,
 //! and copies of former versions have no inventory. A journal [decides](State::periods_of_unrecorded) whether clients see it. Only a
-//! stray copy of a repository's file is ignored.
+//! stray copy of a repository's file is ignored, and the file of an object that its device has deleted is removed.
 //!
 //! An audit holds the lock for long, so it runs only at the first use, for a checkpoint, and if a [comparison](super::comparison) has
 //! found a new difference.
@@ -18,6 +18,7 @@ use tracing::{error, warn};
 
 use super::{
     Account, LockedCopy,
+    collector::remove_deleted_files,
     comparison::Differences,
     integrity::{remove_damage_record, write_damage_record},
     inventories::{Found, Inventories, Tails},
@@ -71,7 +72,12 @@ impl LockedCopy<'_> {
             // A new journal without the files of that shard would let them expire.
             return Err(io::Error::other("the journal has lost records, and a subdirectory cannot be listed"));
         }
-        let Differences { unknown, mut vanished } = differences;
+        let Differences { mut unknown, mut vanished } = differences;
+        // Otherwise the journal may have lost the record of a later put.
+        let has_current_duplicate = tails[1].is_some() && !has_gaps;
+        if state.has_object_journal() && has_current_duplicate {
+            unknown = remove_deleted_files(folder, state, unknown)?;
+        }
         if sections.has_unlisted {
             vanished.retain(|name| !read_entry(folder, name).is_ok_and(|found| found == state.get(name)));
         }
@@ -83,16 +89,18 @@ impl LockedCopy<'_> {
         }
 
         let mut changes = entries_from_headers(folder, state, &unknown, has_gaps)?;
-        let shows_more = changes.iter().any(|change| shows_new_object(state, change));
-        if shows_more && state.head().position.is_some() {
-            changes.push(self.writer.next_head(self.store, state, &changes));
-            self.store.note_change(self.id);
-        }
         let is_removed = |name: &&ObjectName| state.is_spare(name) || self.writer.unrecorded_deletions.contains(name);
         changes.extend(vanished.iter().filter(is_removed).cloned().map(Change::Delete));
+        if state.head().position.is_some() && changes.iter().any(|change| needs_position(state, change)) {
+            changes.push(self.writer.next_head(self.store, state, changes.iter()));
+            self.store.note_change(self.id);
+        }
         changes.extend(self.writer.unrecorded_facts.iter().copied().map(Change::History));
         if has_gaps {
             error!(copy = %self.id, "journal and duplicate are damaged or missing: deleted objects may be visible again, and missing ones unknown");
+        }
+        // The files of the format `objects` say all that its clients see.
+        if has_gaps && state.has_restic_journal() {
             changes.push(Change::Put(lost_records(), Entry::without_hash(0)));
             damaged.insert(lost_records());
         }
@@ -127,7 +135,9 @@ impl LockedCopy<'_> {
         let tails = self.writer.tails;
         let is_recorded = self.is_state_current && self.state.has_journal() && tails.iter().any(Option::is_some);
         let from_memory = |tails| Records { state: None, suspects: Vec::new(), tails, has_gaps: false };
-        if is_recorded && inventories.are_intact(&self.state, tails) {
+        // In the format `objects`, a file that is behind can name suspects.
+        let may_skip = self.state.has_restic_journal() || tails[0].is_some();
+        if is_recorded && may_skip && inventories.are_intact(&self.state, tails) {
             return Ok(from_memory(tails.map(|tail| tail.filter(|tail| tail.is_compact(&self.state)))));
         }
         let Found { newest, outdated, tails, has_gaps } = inventories.read()?;
@@ -136,9 +146,9 @@ impl LockedCopy<'_> {
             return Ok(from_memory([None; 2]));
         }
         let mut suspects = Vec::new();
-        // With a journal, a name never gets other contents.
+        // In a repository with a journal, a name never gets other contents.
         if let Some(outdated) = outdated
-            && !newest.has_journal()
+            && !newest.has_restic_journal()
         {
             suspects.extend(newest.objects().filter(|(name, entry)| outdated.get(name) != Some(*entry)).map(|(name, _)| name));
         }
@@ -193,8 +203,15 @@ fn entries_from_headers(folder: &dyn Folder, state: &State, names: &[ObjectName]
     Ok(changes)
 }
 
-fn shows_new_object(state: &State, change: &Change) -> bool {
-    matches!(change, Change::Object(name, _, periods) if !periods.is_spare() && state.get(name).is_none())
+/// Whether a finding changes what clients see. During a sync, the position of the peer covers it.
+fn needs_position(state: &State, change: &Change) -> bool {
+    let is_of_device = state.has_object_journal() && state.head().partial.is_none();
+    match change {
+        Change::Object(name, _, periods) => !periods.is_spare() && state.get(name).is_none(),
+        Change::Put(name, _) => is_of_device && state.get(name).is_none(),
+        Change::Delete(_) => is_of_device,
+        _ => false,
+    }
 }
 
 struct Saved {

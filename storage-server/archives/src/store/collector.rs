@@ -5,13 +5,14 @@ use std::{collections::BTreeSet, io, mem};
 use bursar_domain::{archive::CopyId, repository::Terms};
 use bursar_net::Folder;
 use bursar_protocol::{ArchiveRefusal, ObjectName};
-use tracing::{debug, warn};
+use tracing::{debug, info, warn};
 
 use super::{ArchiveStore, CopyLock, LockedCopy, StoreError, commit::Edit};
 use crate::{
-    layout::{self, Deletion, LOST, UPLOAD, file_name, if_found, incoming_name, sync_copy},
+    layout::{self, Deletion, LOST, OBJECT, UPLOAD, file_name, if_found, incoming_name, sync_copy},
+    object::read_entry,
     shards::{FilePath, sync_shards},
-    state::{Change, Fact, Stored},
+    state::{Change, Fact, State, Stored},
 };
 
 /// The file of an upload, or of a removed object. `Drop` cannot wait for the disk, so it leaves the file to [`ArchiveStore::sweep`].
@@ -92,10 +93,34 @@ impl CopyLock {
     }
 }
 
+/// Removes those of the files that the journal records as deleted by the device, and returns the others. A read-only disk keeps them,
+/// but they do not become objects again.
+pub(super) fn remove_deleted_files(folder: &dyn Folder, state: &State, files: Vec<ObjectName>) -> io::Result<Vec<ObjectName>> {
+    let mut others = Vec::new();
+    let mut removed = 0;
+    for name in files {
+        if !read_entry(folder, &name)?.is_some_and(|found| state.is_deleted(&name, found)) {
+            others.push(name);
+        } else if folder.remove(&file_name(OBJECT, &name)).is_ok() {
+            removed += 1;
+        }
+    }
+    if removed > 0 {
+        info!(files = removed, "removed the files of objects that their device has deleted");
+        let _removed_again_if_they_return = sync_copy(folder);
+    }
+    Ok(others)
+}
+
 impl LockedCopy<'_> {
     /// Removes objects for good, as far as they exist.
     pub(crate) fn remove(&mut self, names: Vec<ObjectName>) -> io::Result<()> {
         self.commit(names.into_iter().map(Edit::Remove).collect())
+    }
+
+    /// Carries out the deletion of a device in the format `objects`.
+    pub(super) fn delete_object(&mut self, name: ObjectName) -> io::Result<()> {
+        self.commit(vec![Edit::Remove(name), Edit::Advance])
     }
 
     /// Removes those of the objects that are still damaged.

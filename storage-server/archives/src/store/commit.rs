@@ -5,8 +5,8 @@
 //! ```
 //!
 //! A crash between two steps leaves at most files without entries, which the next [audit](super::audit) adds. An entry without its
-//! file would be damage. Only a removal on two full disks risks that. A journal syncs each record, because other copies rely on its
-//! positions. An inventory leaves those of new objects to the next writeback.
+//! file would be damage. Only a removal on two full disks risks that. The journal of a repository syncs each record. Other copies leave
+//! those of new objects to the next writeback, or until another copy asks for the head.
 
 use std::io;
 
@@ -71,6 +71,12 @@ struct Steps {
     advances: bool,
 }
 
+impl Steps {
+    fn changes(&self) -> impl Iterator<Item = &Change> {
+        self.ahead.iter().chain(&self.behind)
+    }
+}
+
 struct FileRename {
     from: FilePath,
     to: FilePath,
@@ -102,18 +108,18 @@ impl LockedCopy<'_> {
             return Ok(());
         }
         let is_removal = |edit: &Edit| matches!(edit, Edit::Remove(_));
-        let only_removes =
-            edits.iter().any(is_removal) && edits.iter().all(|edit| is_removal(edit) || matches!(edit, Edit::Note(_)));
+        let only_removes = edits.iter().any(is_removal)
+            && edits.iter().all(|edit| is_removal(edit) || matches!(edit, Edit::Note(_) | Edit::Advance));
         let mut steps = Steps::default();
         for edit in edits {
             self.plan(edit, &mut steps)?;
         }
+        if steps.advances {
+            let head = self.writer.next_head(self.store, &self.state, steps.changes());
+            steps.behind.push(head);
+        }
         if only_removes {
             steps.ahead.append(&mut steps.behind);
-        }
-        if steps.advances {
-            let head = self.writer.next_head(self.store, &self.state, &steps.behind);
-            steps.behind.push(head);
         }
         let written = if only_removes { self.write_removals(&steps) } else { self.write(&steps) };
         written.inspect_err(|_| self.is_state_current = false)?;
@@ -159,13 +165,15 @@ impl LockedCopy<'_> {
     fn plan_install(&self, NewFile { file, object, periods }: NewFile, purpose: Purpose, steps: &mut Steps) -> io::Result<()> {
         let entry = Entry::from(&object);
         let former = self.state.get(&object.name);
-        let to = if self.state.has_journal() && (self.is_large() || former.is_some()) {
+        let to = if self.state.has_restic_journal() && (self.is_large() || former.is_some()) {
             FilePath::prepare(&*self.folder, &object.name, self.is_large())?
         } else {
             FilePath::of_object(&object.name)
         };
         steps.renames.push(FileRename { from: FilePath::unsharded(file), to, purpose });
-        if former != Some(entry) || periods.is_some() {
+        // A device relies on a repeated put too, so it must outweigh a deletion in another copy.
+        let is_put_again = self.state.has_object_journal() && purpose == Purpose::Overwrite;
+        if former != Some(entry) || periods.is_some() || is_put_again {
             steps.behind.push(self.state.change_of(object.name.clone(), entry, periods));
             steps.must_sync_behind |= former.is_some();
         }
@@ -215,7 +223,7 @@ impl LockedCopy<'_> {
 
     fn write(&mut self, steps: &Steps) -> io::Result<()> {
         let is_new_lock = |change: &Change| matches!(change, Change::Put(name, _) if self.state.get(name).is_none());
-        if self.state.has_journal() && steps.ahead.is_empty() && matches!(&steps.behind[..], [only] if is_new_lock(only)) {
+        if self.state.has_restic_journal() && steps.ahead.is_empty() && matches!(&steps.behind[..], [only] if is_new_lock(only)) {
             return self.write_lock(steps);
         }
         self.record(&steps.ahead, Durability::Immediate)?;
@@ -225,11 +233,18 @@ impl LockedCopy<'_> {
         for name in steps.behind.iter().filter_map(Change::object) {
             self.writer.unrecorded_deletions.remove(name);
         }
-        if steps.must_sync_behind || self.state.has_journal() {
+        if steps.must_sync_behind || (self.state.has_journal() && !self.only_adds_new_object(steps)) {
             return self.record(&steps.behind, Durability::Immediate);
         }
         let _added_by_the_next_audit = self.record(&steps.behind, Durability::Eventual);
         Ok(())
+    }
+
+    /// Whether an audit would record the same, and give it a position. It would remove the file of an object that was deleted before.
+    fn only_adds_new_object(&self, steps: &Steps) -> bool {
+        let [Change::Put(name, entry), Change::History(Fact::Head(_))] = &steps.behind[..] else { return false };
+        let state = &self.state;
+        state.has_object_journal() && state.head().partial.is_none() && !state.has_removed(name, *entry)
     }
 
     /// A restore needs a lock, so a journal without room must not stop it. No other copy relies on its record.
@@ -247,6 +262,8 @@ impl LockedCopy<'_> {
             Err(error) if is_full(&error) => {
                 for change in &steps.ahead {
                     match *change {
+                        // The audit that records the deletion gives it a new position.
+                        Change::History(Fact::Head(_)) => {}
                         Change::History(fact) => self.writer.unrecorded_facts.push(fact),
                         _ => self.writer.unrecorded_deletions.extend(change.object().cloned()),
                     }
@@ -304,9 +321,8 @@ impl LockedCopy<'_> {
             remove_damage_record(&*self.folder, name);
         }
         // The mirror may never have got an object that was damaged.
-        let mut changed = steps.ahead.iter().chain(&steps.behind).filter_map(Change::object).chain(were_damaged);
-        let moves_head =
-            steps.behind.iter().any(|change| matches!(change, Change::History(Fact::Head(head)) if head.is_settled()));
+        let mut changed = steps.changes().filter_map(Change::object).chain(were_damaged);
+        let moves_head = steps.changes().any(|change| matches!(change, Change::History(Fact::Head(head)) if head.is_settled()));
         if moves_head || (!self.state.has_journal() && changed.any(Stored::may_be_lasting)) {
             self.store.note_change(self.id);
         }

@@ -51,7 +51,7 @@ impl Differences {
 
 /// Whether a file without an entry is none of the copy's own.
 fn is_foreign(state: &State, name: &ObjectName) -> bool {
-    if state.has_journal() { Stored::parse(name).is_none() } else { Stored::is_derived(name) }
+    if state.has_restic_journal() { Stored::parse(name).is_none() } else { Stored::is_derived(name) }
 }
 
 /// Lists [`Sections`] without the lock of the copy, with one job for each.

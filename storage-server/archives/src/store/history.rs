@@ -1,4 +1,4 @@
-//! The changes of a repository that its [journal](crate::journal) records without touching a file.
+//! The start of a [journal](crate::journal), and the changes that it records without touching a file.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -7,14 +7,14 @@ use std::{
 
 use bursar_domain::{
     Timestamp,
-    archive::CopyId,
+    archive::{CopyId, Generation},
     repository::{Correction, JournalHead, RestorePoint, Terms},
 };
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectKey};
 use tracing::info;
 
-use super::{ArchiveStore, Edit, LockedCopy, inventories::Writer};
-use crate::state::{Change, Fact, Head, History, Object, Periods, Position, Rollback, State, Stored, lost_records};
+use super::{ArchiveStore, Edit, LockedCopy, StoreError, inventories::Writer};
+use crate::state::{Change, Fact, Format, Head, History, Object, Periods, Position, Rollback, State, Stored, lost_records};
 
 impl ArchiveStore {
     /// `None` if the copy has no journal.
@@ -22,15 +22,36 @@ impl ArchiveStore {
         self.in_copy(copy, |copy| Ok(copy.state.history().map(|history| history.head))).await
     }
 
+    /// `None` if the copy has no journal.
+    pub(crate) async fn format(&self, copy: CopyId) -> Result<Option<Format>, ArchiveRefusal> {
+        self.in_copy(copy, |copy| Ok(copy.state.format())).await
+    }
+
     /// Gives a repository a journal, unless it has one. No program from before feature level 7 may open the copy afterwards.
     #[doc(hidden)]
     pub async fn convert_to_journal(&self, terms: &Terms) -> Result<(), ArchiveRefusal> {
         let Terms { fence, trash_horizon, .. } = *terms;
         self.in_copy(terms.home.copy, move |copy| {
-            if !copy.state.has_journal() {
+            // Only the ledger knows the format for certain, so its terms also replace a journal of the other one.
+            if !copy.state.has_restic_journal() {
                 // The target of the move may have verified its copy by the inventory.
                 copy.check_seal(fence)?;
-                copy.start_journal(trash_horizon)?;
+                copy.convert(Format::Restic, trash_horizon)?;
+            }
+            Ok(())
+        })
+        .await
+    }
+
+    /// Like [`convert_to_journal`](Self::convert_to_journal), for the format `objects`.
+    pub(crate) async fn convert_objects(&self, copy: CopyId, fence: Generation) -> Result<(), ArchiveRefusal> {
+        if self.account(|accounts| accounts.get(copy).is_some_and(|account| account.has_journal)) {
+            return Ok(());
+        }
+        self.in_copy(copy, move |copy| {
+            if !copy.state.has_journal() {
+                copy.check_seal(fence)?;
+                copy.convert(Format::Objects, Timestamp(0))?;
             }
             Ok(())
         })
@@ -38,9 +59,24 @@ impl ArchiveStore {
     }
 }
 
+/// A device can have got an archive of the other format in a history that a restore of the authority has lost.
+pub(crate) fn check_same_format(state: &State, format: Format) -> Result<(), ArchiveRefusal> {
+    if state.format().is_some_and(|own| own != format) {
+        let detail = "one copy is a restic repository, and the other has the format objects. Save the copy that is not the home, then \
+                      remove its directory";
+        return Err(Code::ObjectExists.because(detail));
+    }
+    Ok(())
+}
+
 impl Writer {
     /// The change that gives `changes` the next position. A run ends if anything else has moved the head.
-    pub(super) fn next_head(&mut self, store: &ArchiveStore, state: &State, changes: &[Change]) -> Change {
+    pub(super) fn next_head<'c>(
+        &mut self,
+        store: &ArchiveStore,
+        state: &State,
+        changes: impl Iterator<Item = &'c Change>,
+    ) -> Change {
         let former = state.head().position;
         let run = match former {
             Some(position) if former == self.last_position => position.run,
@@ -68,13 +104,19 @@ impl Edit {
 }
 
 impl LockedCopy<'_> {
-    /// Turns the inventory into the first checkpoint, unless the copy has a journal. The rename of that file commits it.
-    pub(crate) fn start_journal(&mut self, horizon: Timestamp) -> io::Result<()> {
-        if self.state.has_journal() {
-            return self.make_journal_durable();
+    /// Makes sure that the copy has a durable journal of this format.
+    pub(crate) fn start_journal(&mut self, format: Format, horizon: Timestamp) -> Result<(), StoreError> {
+        if !self.state.has_journal() {
+            return Ok(self.convert(format, horizon)?);
         }
+        check_same_format(&self.state, format)?;
+        Ok(self.make_journal_durable()?)
+    }
+
+    /// Turns the inventory into the first checkpoint. The rename of that file commits it.
+    fn convert(&mut self, format: Format, horizon: Timestamp) -> io::Result<()> {
         self.compare_files()?;
-        self.state.start_history();
+        self.state.start_history(format);
         self.state.apply(&Change::History(Fact::Horizon(horizon)));
         self.writer.tails = [None; 2];
         self.make_journal_durable().inspect_err(|_| self.is_state_current = false)?;

@@ -1,4 +1,4 @@
-//! The copy of a repository that a move is filling. It has a journal from the start, so it is changed like a complete one.
+//! The copy that a move is filling. If it has a journal, it is changed like a complete one.
 
 use std::{io, sync::Arc};
 
@@ -10,12 +10,13 @@ use super::{ArchiveStore, CopyLock, LockedCopy, Shared, StoreError, inventories:
 use crate::{
     layout::{self, INCOMING, OBJECT, SHARD, if_found, incoming_name, object_names},
     record_file::RecordFile,
+    state::Format,
 };
 
 /// The objects that an incoming copy has. A large one has too many files to open each.
 pub(super) fn size_of(folder: &dyn Folder) -> io::Result<Size> {
     if !folder.names(SHARD)?.is_empty() {
-        return Ok(RecordFile::own(folder, true).read()?.unwrap_or_default().state.size());
+        return Ok(RecordFile::own(folder, Some(Format::Restic)).read()?.unwrap_or_default().state.size());
     }
     Ok(Size { bytes: measure(folder, OBJECT)?, objects: object_names(folder, OBJECT)?.len() as u64 })
 }
@@ -79,7 +80,7 @@ impl CopyLock {
     /// `None` if there is no incoming copy.
     pub(crate) fn incoming_has_journal(&self) -> Result<Option<bool>, StoreError> {
         let Some(folder) = if_found(self.store.root()?.open(&incoming_name(self.id)))? else { return Ok(None) };
-        Ok(Some(RecordFile::has_journal(&*folder)?))
+        Ok(Some(RecordFile::journal_format(&*folder)?.is_some()))
     }
 }
 

@@ -334,6 +334,9 @@ impl LockedCopy<'_> {
             if self.is_another_object(&reader.info) {
                 return Ok(Err(damage("its file has other contents than were stored")));
             }
+            if self.state.is_deleted(name, Entry::from(&reader.info)) {
+                return Ok(Err(io::ErrorKind::NotFound.into()));
+            }
         }
         Ok(opened)
     }

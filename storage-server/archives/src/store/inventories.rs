@@ -3,7 +3,7 @@
 //! A disk that returns in an older state brings an older inventory with it. The duplicate is newer then, and names what is lost. It
 //! also takes the changes that a full or read-only disk refuses. Either file may fall behind; the higher version counts.
 
-use std::{collections::BTreeSet, io};
+use std::{collections::BTreeSet, io, mem};
 
 use bursar_domain::archive::CopyId;
 use bursar_net::Folder;
@@ -15,7 +15,7 @@ use crate::{
     layout::{incoming_name, sync_copy},
     object::is_damage,
     record_file::{Contents, RecordCheck, RecordFile, Tail, compaction_threshold, text_of_changes},
-    state::{Change, Fact, Position, State},
+    state::{Change, Fact, Format, Position, State},
 };
 
 /// An inventory file that has fallen behind is rewritten after one change for this many objects.
@@ -29,6 +29,8 @@ pub(super) type Tails = [Option<Tail>; 2];
 pub(super) struct Writer {
     pub(super) tails: Tails,
     pub(super) unaudited_changes: u64,
+    /// Whether a journal ends with batches that were left to the writeback.
+    has_unsynced_batches: bool,
     /// Whether the state has findings of an audit that neither file has taken.
     pub(super) has_unsaved_findings: bool,
     /// Deletions for which neither disk had room.
@@ -97,9 +99,9 @@ impl<'f> Inventories<'f> {
         }
     }
 
-    fn files(&self, is_journal: bool) -> [Option<RecordFile<'_>>; 2] {
+    fn files(&self, format: Option<Format>) -> [Option<RecordFile<'_>>; 2] {
         let duplicate = self.duplicates.as_deref().map(|folder| RecordFile { folder, name: &self.duplicate_name });
-        [self.folder.map(|folder| RecordFile::own(folder, is_journal)), duplicate]
+        [self.folder.map(|folder| RecordFile::own(folder, format)), duplicate]
     }
 
     /// A damaged file counts as empty, so that it does not keep a device from its objects. The other file then replaces it, although
@@ -112,8 +114,8 @@ impl<'f> Inventories<'f> {
             }
             contents => contents,
         };
-        let is_journal = self.folder.map_or(Ok(false), RecordFile::has_journal)?;
-        let [own_file, duplicate_file] = self.files(is_journal);
+        let format = self.folder.map_or(Ok(None), RecordFile::journal_format)?;
+        let [own_file, duplicate_file] = self.files(format);
         let own = own_file.map_or(Ok(None), read)?.unwrap_or_default();
         let mut found = if duplicate_file.zip(own.tail).is_some_and(|(file, tail)| file.has_bytes_of(tail)) {
             Found { newest: own.state, outdated: None, tails: [own.tail; 2], has_gaps: false }
@@ -125,8 +127,8 @@ impl<'f> Inventories<'f> {
                 _ => Found::of(own, duplicate),
             }
         };
-        if is_journal && !found.newest.has_journal() {
-            found.newest.start_history();
+        if let Some(format) = format.filter(|_| !found.newest.has_journal()) {
+            found.newest.start_history(format);
             found.has_gaps = true;
         }
         if found.has_gaps {
@@ -142,21 +144,26 @@ impl<'f> Inventories<'f> {
             let warn = |error: &io::Error| warn!(copy = %self.copy, file = file.name, %error, "cannot write an inventory");
             file.write(state).inspect_err(warn).ok()
         };
-        let files = self.files(state.has_journal());
+        let files = self.files(state.format());
         let mut tails = [0, 1].map(|index| tails[index].or_else(|| files[index].and_then(write)));
         if state.has_journal() {
-            // A killed process may have left its last batch unsynced. If both fail, the next change rewrites the files.
-            let _ = self.update(state, &mut tails, Durability::Immediate, |_, tail| Ok(tail.ok_or(io::ErrorKind::InvalidData)?));
-            if let (Some(folder), Some(_)) = (self.folder, tails[0]) {
+            // A killed process may have left its last batch unsynced.
+            self.sync(state, &mut tails);
+            if let Some(folder) = self.folder.filter(|_| tails[0].is_some() && state.has_restic_journal()) {
                 RecordFile::mark_journal(folder);
             }
         }
         tails
     }
 
+    /// Syncs one of the files. If both fail, they lose their tails, and the next change rewrites them.
+    fn sync(&self, state: &State, tails: &mut Tails) {
+        let _ = self.update(state, tails, Durability::Immediate, |_, tail| Ok(tail.ok_or(io::ErrorKind::InvalidData)?));
+    }
+
     /// Reads the files that have a tail, and returns whether they still have what was written to them.
     pub(super) fn are_intact(&self, state: &State, tails: Tails) -> bool {
-        let mut files = self.files(state.has_journal()).into_iter().zip(tails);
+        let mut files = self.files(state.format()).into_iter().zip(tails);
         files.all(|(file, tail)| tail.is_none_or(|tail| file.is_some_and(|file| file.has_bytes_of(tail))))
     }
 
@@ -165,7 +172,7 @@ impl<'f> Inventories<'f> {
     }
 
     pub(super) fn has_duplicate(&self) -> bool {
-        let [_, duplicate] = self.files(false);
+        let [_, duplicate] = self.files(None);
         duplicate.is_some_and(|file| file.folder.open_file(file.name).is_ok())
     }
 
@@ -178,7 +185,7 @@ impl<'f> Inventories<'f> {
         write: impl Fn(RecordFile<'_>, Option<Tail>) -> io::Result<Tail>,
     ) -> io::Result<()> {
         let mut result = Err(io::ErrorKind::NotFound.into());
-        for (file, tail) in self.files(state.has_journal()).into_iter().zip(tails) {
+        for (file, tail) in self.files(state.format()).into_iter().zip(tails) {
             let (before, must_sync) = (tail.take(), durability == Durability::Immediate && result.is_err());
             let Some(file) = file else { continue };
             let written = write(file, before).and_then(|tail| if must_sync { file.sync(tail) } else { Ok(tail) });
@@ -222,11 +229,12 @@ impl LockedCopy<'_> {
     /// Appends changes to the files. The state gets them even if that fails, but only until the end of the job.
     pub(super) fn record(&mut self, changes: &[Change], mut durability: Durability) -> io::Result<()> {
         if changes.is_empty() {
-            return self.make_journal_durable();
+            return self.rewrite_outdated_journal();
         }
-        if self.state.has_journal() {
+        if self.state.has_restic_journal() {
             durability = Durability::Immediate;
         }
+        self.writer.has_unsynced_batches = durability == Durability::Eventual;
         changes.iter().for_each(|change| self.state.apply(change));
         self.writer.unaudited_changes += changes.len() as u64;
         let inventories = Inventories::of(self.store, self.id, Some(&*self.folder));
@@ -237,7 +245,7 @@ impl LockedCopy<'_> {
         }
         self.is_state_current = false;
         if self.state.has_journal() {
-            return self.make_journal_durable();
+            return self.rewrite_outdated_journal();
         }
         // The state can have objects whose names are not durable, so the new files are made from the former ones.
         let mut recorded = inventories.read()?.newest;
@@ -245,8 +253,16 @@ impl LockedCopy<'_> {
         inventories.update(&recorded, &mut self.writer.tails, durability, |file, _| file.write(&recorded))
     }
 
-    /// After an error, the state can be ahead of both files. No client and no other copy may rely on it until one has caught up.
+    /// Call it before another copy learns the head.
     pub(crate) fn make_journal_durable(&mut self) -> io::Result<()> {
+        if self.state.has_journal() && mem::take(&mut self.writer.has_unsynced_batches) {
+            Inventories::of(self.store, self.id, Some(&*self.folder)).sync(&self.state, &mut self.writer.tails);
+        }
+        self.rewrite_outdated_journal()
+    }
+
+    /// After an error, the state can be ahead of both files. No client and no other copy may rely on it until one has caught up.
+    fn rewrite_outdated_journal(&mut self) -> io::Result<()> {
         if !self.state.has_journal() || self.writer.tails.iter().any(Option::is_some) {
             return Ok(());
         }
@@ -263,7 +279,7 @@ impl LockedCopy<'_> {
     /// Whether both files end where the state ends. One can be behind, or replaced, as on a disk that has returned in an older state.
     pub(super) fn are_inventories_current(&self) -> bool {
         let inventories = Inventories::of(self.store, self.id, Some(&*self.folder));
-        let mut files = inventories.files(self.state.has_journal()).into_iter().zip(self.writer.tails);
+        let mut files = inventories.files(self.state.format()).into_iter().zip(self.writer.tails);
         !self.writer.has_unsaved_findings
             && files.all(|(file, tail)| file.is_none_or(|file| tail.is_some_and(|tail| file.ends_at(tail))))
     }
@@ -271,7 +287,7 @@ impl LockedCopy<'_> {
     /// Like [`are_inventories_current`](Self::are_inventories_current), but a file that is known to be behind does not count.
     pub(crate) fn has_replaced_file(&self) -> bool {
         let inventories = Inventories::of(self.store, self.id, Some(&*self.folder));
-        let mut files = inventories.files(self.state.has_journal()).into_iter().zip(self.writer.tails);
+        let mut files = inventories.files(self.state.format()).into_iter().zip(self.writer.tails);
         files.any(|(file, tail)| file.zip(tail).is_some_and(|(file, tail)| !file.ends_at(tail)))
     }
 
@@ -279,7 +295,7 @@ impl LockedCopy<'_> {
     pub(super) fn begin_record_checks(&self) -> Option<Vec<RecordCheck>> {
         let inventories = Inventories::of(self.store, self.id, Some(&*self.folder));
         let mut checks = Vec::new();
-        for (file, tail) in inventories.files(self.state.has_journal()).into_iter().zip(self.writer.tails) {
+        for (file, tail) in inventories.files(self.state.format()).into_iter().zip(self.writer.tails) {
             if let Some(file) = file {
                 checks.push(file.begin_check(tail?)?);
             }

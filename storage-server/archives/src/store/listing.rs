@@ -15,7 +15,7 @@ use crate::{
     copy::{Manifest, OnDamage},
     layout::{OBJECT, object_names},
     object::{self, read_entry},
-    state::{Entry, Stored},
+    state::{Entry, Format, Stored},
 };
 
 impl ArchiveStore {
@@ -49,8 +49,9 @@ impl ArchiveStore {
 
     /// Each object of a repository has the name that it would have without a journal, so that clients can tell the trash.
     pub(crate) async fn list_for_device(&self, copy: CopyId) -> Result<Listing, ArchiveRefusal> {
-        if self.head(copy).await?.is_none() {
-            return self.list(copy).await;
+        if self.format(copy).await? != Some(Format::Restic) {
+            let found = self.list_folder(self.folder_of(copy).await?).await?;
+            return self.in_copy(copy, move |copy| Ok(copy.check_listing(found)?)).await;
         }
         self.compare_files(copy).await?;
         self.in_copy(copy, |copy| Ok(copy.list_journal())).await
@@ -149,7 +150,7 @@ impl LockedCopy<'_> {
 
     fn check_listing(&mut self, Listing { mut objects, unreadable }: Listing) -> io::Result<Listing> {
         self.compare_files()?;
-        objects.retain(|object| !self.is_stray(&object.name));
+        objects.retain(|object| !self.is_stray(&object.name) && !self.state.is_deleted(&object.name, Entry::from(object)));
         let differs = |object: &&ObjectInfo| self.state.get(&object.name).is_some_and(|entry| entry != Entry::from(*object));
         let mut suspects: Vec<_> = objects.iter().filter(differs).map(|object| object.name.clone()).collect();
         suspects.retain(|name| !self.is_damaged(name));

@@ -194,6 +194,7 @@ impl Drop for LockedCopy<'_> {
             let account = accounts.get_mut(self.id)?;
             account.session = mem::take(&mut self.session);
             account.writer = mem::take(&mut self.writer);
+            account.has_journal = self.state.has_journal() && self.is_state_current;
             account.is_audited &= self.is_state_current;
             self.is_state_current.then(|| accounts.states.put(self.id, mem::take(&mut self.state)))
         });

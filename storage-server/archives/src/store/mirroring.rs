@@ -102,10 +102,10 @@ impl ArchiveStore {
         }
     }
 
-    /// Has the inventory of a copy record its removals, or forget them.
+    /// Has a copy record its removals, or forget them. The journal of the format `objects` always has them.
     pub async fn record_removals(&self, copy: CopyId, is_on: bool) -> Result<(), ArchiveRefusal> {
         self.in_copy(copy, move |copy| {
-            if copy.state.removals.is_some() != is_on {
+            if copy.state.removals.is_some() != is_on && !copy.state.has_object_journal() {
                 copy.record(&[Change::RecordRemovals(is_on)], Durability::Immediate)?;
             }
             Ok(())
@@ -118,7 +118,13 @@ impl ArchiveStore {
     }
 
     pub(crate) async fn forget_removals(&self, copy: CopyId, until: u64) -> Result<(), ArchiveRefusal> {
-        self.in_copy(copy, move |copy| Ok(copy.record(&[Change::Mirrored(until)], Durability::Eventual)?)).await
+        self.in_copy(copy, move |copy| {
+            if !copy.state.has_object_journal() {
+                copy.record(&[Change::Mirrored(until)], Durability::Eventual)?;
+            }
+            Ok(())
+        })
+        .await
     }
 }
 

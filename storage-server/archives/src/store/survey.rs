@@ -23,7 +23,8 @@ use crate::{
     layout::{INCOMING, LABEL, OBJECT, UPLOAD, if_found, incoming_name, object_names, sync_copy},
     object::is_damage,
     record::{fact_of, line},
-    state::Stored,
+    record_file::RecordFile,
+    state::{Format, Stored},
 };
 
 const FORMAT: &str = "bursar label 1";
@@ -73,8 +74,11 @@ impl ArchiveStore {
     }
 }
 
-/// Whether it has the configuration and a key of restic, if only in the trash.
+/// Without a journal, a repository is known by the configuration and a key of restic, if only in the trash.
 fn is_repository(folder: &dyn Folder) -> io::Result<bool> {
+    if let Some(format) = RecordFile::journal_format(folder)? {
+        return Ok(format == Format::Restic);
+    }
     let kinds: BTreeSet<_> = object_names(folder, OBJECT)?.iter().filter_map(Stored::parse).map(Stored::kind).collect();
     Ok(kinds.contains(&ObjectKind::Config) && kinds.contains(&ObjectKind::Keys))
 }

@@ -94,7 +94,7 @@ impl ArchiveStore {
                 return Err(not_found(&name).into());
             }
             // With the deletion of a vanished object, its owner accepts the loss.
-            Ok(copy.remove(vec![name])?)
+            Ok(copy.delete_object(name)?)
         })
         .await
     }
@@ -134,8 +134,11 @@ impl LockedCopy<'_> {
         object: ObjectInfo,
     ) -> Result<(), StoreError> {
         self.check_put(author, &object)?;
-        let is_shared = Stored::parse(&object.name).is_some_and(|file| !file.is_lock());
-        let advances = is_shared && self.state.get(&object.name).is_none();
+        let advances = if self.state.has_object_journal() {
+            matches!(author, Author::Device { .. })
+        } else {
+            Stored::parse(&object.name).is_some_and(|file| !file.is_lock()) && self.state.get(&object.name).is_none()
+        };
         let new = NewFile { file: temporary.name.clone(), object, periods: None };
         let edit = match author {
             Author::Device { .. } => Edit::Put(new),
@@ -156,7 +159,8 @@ impl LockedCopy<'_> {
         match if_found(ObjectReader::open(&*self.folder, name)) {
             Ok(Some(ObjectReader { info: stored, .. })) => {
                 self.compare(name, Some(Entry::from(&stored)))?;
-                if stored != *object && !self.is_another_object(&stored) {
+                let is_outdated = self.is_another_object(&stored) || self.state.is_deleted(name, Entry::from(&stored));
+                if stored != *object && !is_outdated {
                     return Err(Code::ObjectExists.because(format!("object {name} exists with hash {}", stored.hash)).into());
                 }
             }
@@ -164,7 +168,7 @@ impl LockedCopy<'_> {
             Ok(None) | Err(_) => {}
         }
         // A mirror can have more objects, and a restore from it needs a lock. Those have their own limit.
-        let is_lock = self.state.has_journal() && Stored::parse(name).is_some_and(Stored::is_lock);
+        let is_lock = self.state.has_restic_journal() && Stored::parse(name).is_some_and(Stored::is_lock);
         let objects = self.state.size().objects;
         if self.state.get(name).is_none() && objects >= self.state.objects_max() && !is_lock {
             return Err(Code::TooManyObjects.because(format!("the archive has {objects} objects")).into());

@@ -1,4 +1,5 @@
-//! Reads objects of the peer into parts, and turns those into objects.
+//! Reads objects of the peer into parts, and turns those into objects. The network, the writes and the syncs overlap, so that small
+//! objects arrive about as fast as large ones.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -7,31 +8,56 @@ use std::{
 };
 
 use bursar_net::Folder;
-use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectInfo, ObjectName};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectInfo, ObjectName, PAGE_OBJECTS_MAX};
+use tokio::sync::mpsc;
+use tracing::warn;
 
 use super::{
     Baseline, Mode, Peer, Replica, SyncError, changed,
-    messages::Verdict,
+    messages::{READ_PAGES_MAX, Verdict},
     plan::{NewObject, Plan, Stage},
+    remove_superseded,
 };
 use crate::{
     ClientError,
     channel::malformed,
-    copy::{BATCH_BYTES, Batch, Rejected, open_part},
+    copy::{BATCH_BYTES, Batch, Parts, Rejected, open_part},
     layout::{PART, file_name, if_found, object_names},
     object::Checksum,
-    state::Stored,
-    store::{CopyLock, Edit, Limits, LockedCopy, NewFile, Reservation},
+    state::{Format, Stored},
+    store::{CopyLock, Edit, Limits, LockedCopy, NewFile, Reservation, StoreError},
 };
 
 /// How often an object is requested that the peer has intact.
 const ATTEMPTS_MAX: usize = 3;
+
+/// Complete parts that wait for their sync.
+pub(super) struct WrittenParts {
+    parts: Parts,
+    reservation: Reservation,
+}
 
 /// The objects that are in complete and synced parts.
 pub(super) struct ReceivedParts {
     pub(super) objects: Vec<ObjectInfo>,
     /// Their room, until an account has them.
     pub(super) reservation: Reservation,
+}
+
+/// In the format `objects`, a name can have other contents. Those of a join are from a put that has come in between.
+fn free_names(copy: &mut LockedCopy<'_>, objects: &[NewObject], mode: Mode) -> Result<(), StoreError> {
+    if !copy.state().has_object_journal() {
+        return Ok(());
+    }
+    let mut replaced = Vec::new();
+    for object in objects {
+        match copy.state().get(object.own_name()) {
+            Some(_) if mode == Mode::Join => return Err(changed().into()),
+            Some(former) if former.contradicts(object.entry) => replaced.push(object.own_name().clone()),
+            _ => {}
+        }
+    }
+    remove_superseded(copy, &replaced, mode)
 }
 
 impl Replica<'_> {
@@ -46,11 +72,15 @@ impl Replica<'_> {
             return Ok(Vec::new());
         }
         let uploads = lost.iter().filter_map(|new| Stored::parse(&new.name)).map(Stored::upload).collect();
-        let is_join = baseline.mode == Mode::Join;
+        let mode = baseline.mode;
         let record = move |copy: &mut LockedCopy<'_>| {
             // An object whose loss was accepted comes back only if it is intact.
-            lost.retain(|new| !is_join || !Stored::parse(&new.name).is_some_and(|file| copy.state().has_given_up(file)));
-            let mut edits = Vec::from_iter(lost.into_iter().map(|new| Edit::Expect(new.name, new.entry, new.periods)));
+            lost.retain(|new| {
+                mode != Mode::Join || !Stored::parse(&new.name).is_some_and(|file| copy.state().has_given_up(file))
+            });
+            free_names(copy, &lost, mode)?;
+            let mut edits =
+                Vec::from_iter(lost.into_iter().map(|new| Edit::Expect(new.own_name().clone(), new.entry, new.periods)));
             for (file, periods) in extensions {
                 // It can have expired since the plan.
                 let object = copy.catalogue().get(file).ok_or_else(changed)?;
@@ -62,11 +92,11 @@ impl Replica<'_> {
         Ok(uploads)
     }
 
-    /// The objects that are synced together.
+    /// The objects that are requested together.
     pub(super) fn next_page<T>(&self, objects: &mut impl Iterator<Item = T>, size: impl Fn(&T) -> u64) -> Option<Vec<T>> {
         let mut page = Vec::new();
         let mut bytes = 0;
-        while page.len() < self.store.batching().objects
+        while page.len() < READ_PAGES_MAX * self.store.batching().objects.min(PAGE_OBJECTS_MAX)
             && bytes < BATCH_BYTES
             && let Some(object) = objects.next()
         {
@@ -82,23 +112,31 @@ impl Replica<'_> {
         let mut lost = Vec::new();
         for _ in 0..ATTEMPTS_MAX {
             let request = wanted.values().filter_map(NewObject::info).collect();
-            let ReceivedParts { objects, reservation } = self.receive(peer, request, self.limits).await?;
-            let mut edits = Vec::new();
-            for object in objects {
-                let periods = wanted.remove(&object.name).and_then(|new| new.periods);
-                edits.push(Edit::Put(NewFile { file: file_name(PART, &object.name), object, periods }));
-            }
-            self.commit(baseline, move |_| Ok(edits)).await?;
-            drop(reservation);
-            crate::points::objects_installed();
-            self.store.note_usage(self.copy);
+            let (sender, written) = mpsc::channel(1);
+            let install = async {
+                // An error drops it, which ends the download.
+                let mut written = written;
+                while let Some(ReceivedParts { objects, reservation }) = self.sync_next(&mut written).await? {
+                    self.install(baseline, objects.iter().filter_map(|object| wanted.remove(&object.name)).collect()).await?;
+                    drop(reservation);
+                    crate::points::objects_installed();
+                    self.store.note_usage(self.copy);
+                }
+                Ok::<_, SyncError>(())
+            };
+            let (received, installed) = tokio::join!(biased; self.receive(peer, request, self.limits, sender), install);
+            installed.and(received)?;
 
             for (name, verdict) in peer.verify(wanted.keys().cloned().collect()).await? {
                 match verdict {
-                    Verdict::Intact => {}
+                    Verdict::Intact(hash) if wanted[&name].entry.hash == Some(hash) => {}
                     Verdict::Damaged => lost.extend(wanted.remove(&name)),
                     // The objects of the next stage can need it.
-                    Verdict::Absent => return Err(ClientError::from(changed()).into()),
+                    _ if self.format == Format::Restic => return Err(ClientError::from(changed()).into()),
+                    Verdict::Intact(_) | Verdict::Absent => {
+                        wanted.remove(&name);
+                        baseline.has_skipped = true;
+                    }
                 }
             }
             if wanted.is_empty() {
@@ -110,13 +148,35 @@ impl Replica<'_> {
         Err(ClientError::from(Code::HashMismatch.because(detail)).into())
     }
 
-    /// Reads objects up to the first damaged one. The peer leaves out those that it does not have.
+    /// Turns complete and synced parts into objects.
+    async fn install(&self, baseline: &mut Baseline, objects: Vec<NewObject>) -> Result<(), ArchiveRefusal> {
+        let mode = baseline.mode;
+        let conflict_names: BTreeSet<_> = objects.iter().filter_map(|object| object.conflict_name.clone()).collect();
+        let install = move |copy: &mut LockedCopy<'_>| {
+            free_names(copy, &objects, mode)?;
+            let put = |new: NewObject| {
+                let object = ObjectInfo { name: new.own_name().clone(), ..new.info()? };
+                Some(Edit::Put(NewFile { file: file_name(PART, &new.name), object, periods: new.periods }))
+            };
+            Ok(objects.into_iter().filter_map(put).collect())
+        };
+        self.commit(baseline, install).await?;
+        for name in &conflict_names {
+            warn!(copy = %self.copy, kept_as = %name, "merged copies differ in an object, keeping both");
+        }
+        // The read-back before a cleanup knows only the names of the leftover.
+        self.store.find_damaged(self.copy, conflict_names).await.map(drop)
+    }
+
+    /// Reads objects up to the first damaged one, and passes them on in batches, until `written` is closed. The peer leaves out those
+    /// that it does not have.
     pub(super) async fn receive(
         &self,
         peer: &mut Peer,
         objects: Vec<ObjectInfo>,
         limits: Limits,
-    ) -> Result<ReceivedParts, SyncError> {
+        written: mpsc::Sender<WrittenParts>,
+    ) -> Result<(), SyncError> {
         let wanted = self.resume(objects).await?;
         let request = wanted.iter().map(|checksum| (checksum.info.clone(), checksum.bytes())).collect();
         let mut batch = self.begin_batch(wanted, limits).await?;
@@ -130,25 +190,44 @@ impl Replica<'_> {
                 Err(error) => break Some(error).filter(|error| error.code() != Some(Code::ObjectDamaged)),
             };
             let write = self.in_transfer(move || Ok((batch.write(copy, pieces)?, batch)));
-            let written;
-            (written, chunk) = tokio::join!(biased; write, download.next());
+            let stored;
+            (stored, chunk) = tokio::join!(biased; write, download.next());
             let accepted;
-            (accepted, batch) = written?;
+            (accepted, batch) = stored?;
             (self.progress)();
             match accepted {
                 Ok(()) => {}
                 Err(Rejected::Mismatch(_)) => break None,
                 Err(Rejected::Unexpected) => break Some(malformed("data that was not requested").into()),
             }
+            let has_more = matches!(chunk, Ok(Some(_)));
+            if has_more && batch.is_full(self.store.batching().objects) && !self.pass_on(&mut batch, &written).await? {
+                return Ok(());
+            }
         };
         if let Some(error) = error {
             return Err(error.into());
         }
-        let (parts, reservation) = self.store.locked(self.copy, move |lock| Ok(batch.split_off(lock.folder()?))).await?;
+        self.pass_on(&mut batch, &written).await?;
+        Ok(())
+    }
+
+    /// Returns `false` if `written` is closed.
+    async fn pass_on(&self, batch: &mut Batch, written: &mpsc::Sender<WrittenParts>) -> Result<bool, ArchiveRefusal> {
+        let (parts, reservation) = batch.split_off(self.store.locked(self.copy, |lock| lock.folder()).await?);
+        Ok(written.send(WrittenParts { parts, reservation }).await.is_ok())
+    }
+
+    /// `None` at the end of the download.
+    pub(super) async fn sync_next(
+        &self,
+        written: &mut mpsc::Receiver<WrittenParts>,
+    ) -> Result<Option<ReceivedParts>, ArchiveRefusal> {
+        let Some(WrittenParts { parts, reservation }) = written.recv().await else { return Ok(None) };
         let objects = parts.objects().cloned().collect();
         self.in_transfer(move || parts.sync_or_remove()).await?;
         crate::points::parts_synced();
-        Ok(ReceivedParts { objects, reservation })
+        Ok(Some(ReceivedParts { objects, reservation }))
     }
 
     /// Hashes the beginnings that an earlier attempt has left, and removes those that are of no use.

@@ -9,7 +9,7 @@
 
 use std::collections::BTreeSet;
 
-use bursar_domain::repository::LOCKS_MAX;
+use bursar_domain::{Hash, repository::LOCKS_MAX};
 use bursar_protocol::{OBJECT_BYTES_MAX, ObjectKey, ObjectName};
 
 use super::Summary;
@@ -17,7 +17,7 @@ use crate::{
     ClientError,
     channel::malformed,
     record::{fact_of, line},
-    state::{Change, Fact, Head, History, MIRRORED_OBJECTS_MAX, Object, State, Stored},
+    state::{Change, Changed, Fact, Format, Head, History, MIRRORED_OBJECTS_MAX, Object, State, removal},
 };
 
 /// No real history reaches it, and later positions cannot overflow.
@@ -27,8 +27,8 @@ pub(super) struct Offer {
     pub(super) summary: Summary,
     pub(super) is_whole: bool,
     pub(super) state: State,
-    /// The uploads that have left the peer, unless the offer is whole.
-    pub(super) gone: Vec<Stored>,
+    /// The objects that have left the peer, unless the offer is whole.
+    pub(super) gone: Vec<ObjectName>,
     /// All damaged objects of the peer.
     pub(super) damaged: BTreeSet<ObjectName>,
 }
@@ -46,26 +46,68 @@ impl OfferingCopy<'_> {
         let recent = position.and_then(|position| state.history()?.changed_since(position));
         let mut text = String::new();
         let mut add = |change: Change| text.push_str(&change.line());
-        if let Some((position, uploads)) = position.zip(recent) {
-            for upload in uploads {
-                add(state.catalogue().counterpart(upload).map_or_else(|| Change::Delete(upload.name()), Object::as_change));
-                if state.has_given_up(upload) {
-                    add(Change::History(Fact::GivenUp(upload)));
-                }
-            }
-            state
-                .history()
-                .iter()
-                .flat_map(|history| history.facts_after(position.number))
-                .map(Change::History)
-                .for_each(&mut add);
+        let since = position.filter(|_| recent.is_some()).map(|position| position.number);
+        if let Some((number, recent)) = since.zip(recent) {
+            recent.into_iter().flat_map(|changed| self.describe(changed)).for_each(&mut add);
+            state.history().iter().flat_map(|history| history.facts_after(number)).map(Change::History).for_each(&mut add);
         } else {
-            state.catalogue().all().filter(|object| object.is_shared()).map(Object::as_change).for_each(&mut add);
+            self.shared_objects().for_each(&mut add);
             add(Change::History(Fact::Reset));
             state.history().into_iter().flat_map(History::facts).map(Change::History).for_each(&mut add);
         }
-        state.removals_as_changes().for_each(&mut add);
+        match since.filter(|_| state.has_object_journal()) {
+            Some(since) => {
+                let removals = state.removals.iter().flatten().filter(|(_, number)| **number >= since);
+                removals.map(|(removal, number)| Change::Removal(*removal, *number)).for_each(&mut add);
+            }
+            None => state.removals_as_changes().for_each(&mut add),
+        }
         self.finish(text, caller)
+    }
+
+    fn shared_objects(&self) -> impl Iterator<Item = Change> {
+        let state = self.state;
+        let uploads = state.catalogue().all().filter(|object| object.is_shared()).map(Object::as_change);
+        let objects = state.others().filter(|_| state.has_object_journal());
+        uploads.chain(objects.map(|(name, entry)| Change::Put(name.clone(), entry)))
+    }
+
+    /// What has become of an object.
+    fn describe(&self, changed: Changed) -> Vec<Change> {
+        let state = self.state;
+        match changed {
+            Changed::Upload(upload) => {
+                let object = state.catalogue().counterpart(upload);
+                let mut changes = vec![object.map_or_else(|| Change::Delete(upload.name()), Object::as_change)];
+                if state.has_given_up(upload) {
+                    changes.push(Change::History(Fact::GivenUp(upload)));
+                }
+                changes
+            }
+            Changed::Object(name) => match state.get(&name) {
+                Some(entry) => vec![Change::Put(name, entry)],
+                None => vec![Change::Delete(name)],
+            },
+        }
+    }
+
+    /// The objects with these names, one intact object for each of these hashes, and the removals of those that are wanted.
+    pub(super) fn with_names_or_hashes(&self, wanted: &[(ObjectName, Option<Hash>)]) -> Vec<u8> {
+        let names: BTreeSet<_> = wanted.iter().map(|(name, _)| name).collect();
+        let mut hashes: BTreeSet<_> = wanted.iter().filter_map(|(_, hash)| *hash).collect();
+        let mut text = String::new();
+        for (name, entry) in self.state.others() {
+            let has_contents = !self.damaged.contains(name) && entry.hash.is_some_and(|hash| hashes.remove(&hash));
+            if has_contents || names.contains(name) {
+                text += &Change::Put(name.clone(), entry).line();
+            }
+        }
+        for removal in wanted.iter().filter_map(|(name, hash)| Some(removal(name, (*hash)?))) {
+            if let Some(number) = self.state.removals.as_ref().and_then(|removals| removals.get(&removal)) {
+                text += &Change::Removal(removal, *number).line();
+            }
+        }
+        self.finish(text, Head::UNKNOWN)
     }
 
     /// Spare files are included, because they can repair an object.
@@ -88,24 +130,25 @@ impl OfferingCopy<'_> {
 }
 
 impl Offer {
-    pub(super) fn parse(text: &[u8]) -> Result<Self, ClientError> {
-        Self::try_parse(text).ok_or_else(|| malformed("expected an offer of objects").into())
+    pub(super) fn parse(text: &[u8], format: Format) -> Result<Self, ClientError> {
+        Self::try_parse(text, format).ok_or_else(|| malformed("expected an offer of objects").into())
     }
 
-    fn try_parse(text: &[u8]) -> Option<Self> {
+    fn try_parse(text: &[u8], format: Format) -> Option<Self> {
         let mut facts = text.strip_suffix(b"\n")?.split(|byte| *byte == b'\n').map(fact_of);
         let ["offer", includes_caller, visible_digest, whole_digest] = facts.next_back()??.split(' ').collect::<Vec<_>>()[..]
         else {
             return None;
         };
         let summary = Summary {
+            format,
             head: Head::UNKNOWN,
             includes_caller: includes_caller.parse().ok()?,
             visible_digest: visible_digest.parse().ok()?,
             whole_digest: whole_digest.parse().ok()?,
         };
         let mut offer =
-            Self { summary, is_whole: false, state: State::with_history(), gone: Vec::new(), damaged: BTreeSet::new() };
+            Self { summary, is_whole: false, state: State::with_history(format), gone: Vec::new(), damaged: BTreeSet::new() };
         for fact in facts {
             offer.push(fact?)?;
         }
@@ -123,7 +166,7 @@ impl Offer {
                 return None;
             }
             Change::History(Fact::Head(head)) if head.position.is_some_and(|it| it.number > NUMBER_MAX) => return None,
-            Change::Delete(name) => self.gone.push(Stored::parse(&name)?),
+            Change::Delete(name) => self.gone.push(name),
             Change::History(Fact::Reset) => self.is_whole = true,
             change => self.state.apply(&change),
         }

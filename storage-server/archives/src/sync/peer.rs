@@ -2,7 +2,7 @@
 
 use bursar_domain::{ServerId, archive::CopyId};
 use bursar_net::{Address, Dialer, Lane, Member, frame};
-use bursar_protocol::{ArchiveRefusalCode as Code, Comparison, ObjectInfo, ObjectName};
+use bursar_protocol::{ArchiveRefusalCode as Code, Comparison, ObjectInfo, ObjectName, PAGE_OBJECTS_MAX};
 use serde::de::DeserializeOwned;
 
 use super::{Operation, Request, Served, Subject, Summary, messages::Verdict};
@@ -80,12 +80,13 @@ impl Peer {
 
     /// The peer records the damage that this finds.
     pub(super) async fn verify(&mut self, names: Vec<ObjectName>) -> Result<Vec<(ObjectName, Verdict)>, ClientError> {
-        if names.is_empty() {
-            return Ok(Vec::new());
-        }
-        let verdicts: Vec<Verdict> = self.query(Operation::Verify(names.clone())).await?;
-        if verdicts.len() != names.len() {
-            return Err(malformed("expected a verdict on each object").into());
+        let mut verdicts = Vec::new();
+        for page in names.chunks(PAGE_OBJECTS_MAX) {
+            let of_page: Vec<Verdict> = self.query(Operation::Verify(page.to_vec())).await?;
+            if of_page.len() != page.len() {
+                return Err(malformed("expected a verdict on each object").into());
+            }
+            verdicts.extend(of_page);
         }
         Ok(names.into_iter().zip(verdicts).collect())
     }
@@ -100,10 +101,16 @@ impl Peer {
 
     pub(super) async fn read(&mut self, wanted: Vec<(ObjectInfo, u64)>, bytes_max: usize) -> Result<Download<'_>, ClientError> {
         let pacer = Pacer::new(self.bytes_per_second);
-        Ok(match self.call(Operation::Read(wanted.clone())).await? {
-            Connection::Local(store) => Download::Local(Box::new(self.served(store).outgoing(wanted, pacer).await?)),
-            Connection::Remote(channel) => self.download(channel, pacer.chunk_bytes().min(bytes_max)),
-        })
+        let mut channel = match self.connect().await? {
+            Connection::Local(store) => return Ok(Download::Local(Box::new(self.served(store).outgoing(wanted, pacer).await?))),
+            Connection::Remote(channel) => channel,
+        };
+        let mut pages = wanted.chunks(PAGE_OBJECTS_MAX).map(<[_]>::to_vec);
+        let last = Operation::Read(pages.next_back().unwrap_or_default());
+        for operation in Vec::from_iter(pages.map(Operation::Want).chain([last])) {
+            channel.sender.send_extension(&Request { subject: self.subject, operation }).await?;
+        }
+        Ok(self.download(channel, pacer.chunk_bytes().min(bytes_max)))
     }
 
     pub(crate) fn download(&mut self, channel: Box<Channel>, chunk_bytes: usize) -> Download<'_> {

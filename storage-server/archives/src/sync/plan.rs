@@ -1,7 +1,9 @@
 //! Compares an offer with the own state, and plans the changes to that. It accesses no disk.
 //!
 //! Each object gets the periods that it must have in the end. It first gets them in addition to its own, which only makes more
-//! visible. What remains to be done are its *endings*.
+//! visible. What remains to be done are its *endings*. The format `objects` has no periods, and [its own rules](objects).
+
+mod objects;
 
 use std::collections::BTreeSet;
 
@@ -11,7 +13,7 @@ use bursar_protocol::{ArchiveRefusal, ObjectInfo, ObjectKind, ObjectName};
 use super::{Mode, PeerRole, Retention, offer::Offer};
 use crate::{
     merge::check_same_repository,
-    state::{Change, Entry, Fact, Head, Object, Periods, Rollback, State, Stored, lost_records, removal},
+    state::{Change, Entry, Fact, Head, Object, Periods, Rollback, State, Stored, lost_records},
 };
 
 /// restic stores packs, then indexes, then snapshots. Locks come last.
@@ -30,9 +32,12 @@ pub(super) struct Stage {
 
 #[derive(Clone)]
 pub(super) struct NewObject {
+    /// At the peer.
     pub(super) name: ObjectName,
+    /// Set if a join has found other contents under that name.
+    pub(super) conflict_name: Option<ObjectName>,
     pub(super) entry: Entry,
-    /// `None` for a lock.
+    /// `None` for a lock, and in the format `objects`.
     pub(super) periods: Option<Periods>,
 }
 
@@ -43,8 +48,10 @@ pub(super) struct Plan {
     pub(super) endings: Vec<(Stored, Periods)>,
     /// Whether an ending takes a visible object.
     pub(super) hides_objects: bool,
-    /// The objects of an incoming copy that its source no longer has, and [`lost_records`] once they are replaced.
+    /// The objects that the peer no longer has, if no trash keeps them. Also [`lost_records`], once they are replaced.
     pub(super) removals: Vec<ObjectName>,
+    /// Whether the own copy knows the hash of an object, and the peer does not. Their digests then differ.
+    pub(super) has_better_entry: bool,
     /// The damaged objects whose loss was accepted for the peer.
     pub(super) losses: Vec<ObjectName>,
     pub(super) history: Vec<Change>,
@@ -67,6 +74,14 @@ pub(super) struct Planner<'p> {
 }
 
 impl NewObject {
+    fn of(name: ObjectName, entry: Entry, periods: Option<Periods>) -> Self {
+        Self { name, conflict_name: None, entry, periods }
+    }
+
+    pub(super) fn own_name(&self) -> &ObjectName {
+        self.conflict_name.as_ref().unwrap_or(&self.name)
+    }
+
     /// `None` if its hash is unknown.
     pub(super) fn info(&self) -> Option<ObjectInfo> {
         Some(ObjectInfo { name: self.name.clone(), size: self.entry.size, hash: self.entry.hash? })
@@ -102,10 +117,20 @@ pub(super) fn knows_all_objects(own: &State, other: &State) -> bool {
     })
 }
 
+/// Like [`knows_all_objects`], for the objects that are in no catalogue. A removal counts only if the head of `other` is known to be
+/// older, because its device can have stored the same object again.
+pub(super) fn knows_other_objects(own: &State, other: &State, is_ancestor: bool) -> bool {
+    let is_of_device =
+        |name: &ObjectName| other.has_object_journal() || (Stored::parse(name).is_none() && *name != lost_records());
+    other.others().filter(|(name, _)| is_of_device(name)).all(|(name, entry)| {
+        own.get(name).is_some_and(|known| !known.contradicts(entry))
+            || (is_ancestor && (entry.hash.is_none() || own.has_removed(name, entry)))
+    })
+}
+
 /// Whether a copy recorded the deletion of an object for a mirror that had no journal yet.
 fn has_removed(state: &State, object: Object<'_>) -> bool {
-    let removals = state.removals.as_ref().zip(object.entry.hash);
-    removals.is_some_and(|(removals, hash)| removals.contains_key(&removal(&object.file.upload().name(), hash)))
+    state.has_removed(&object.file.upload().name(), object.entry)
 }
 
 fn shared(state: &State) -> impl Iterator<Item = Object<'_>> {
@@ -150,6 +175,9 @@ impl Planner<'_> {
     /// `None` if the own copy has an object that the peer should have, but does not know.
     pub(super) fn plan(&self) -> Result<Option<Plan>, ArchiveRefusal> {
         let Self { own, offer, mode, .. } = *self;
+        if own.has_object_journal() {
+            return Ok(self.plan_objects());
+        }
         if self.may_be_unrelated() {
             check_same_repository(&configurations(own), &configurations(&offer.state))?;
         }
@@ -261,7 +289,7 @@ impl Planner<'_> {
         if offer.is_whole {
             shared(own).filter(|object| offer.state.catalogue().counterpart(object.file).is_none()).collect()
         } else {
-            offer.gone.iter().filter_map(|upload| own.catalogue().counterpart(*upload)).collect()
+            offer.gone.iter().filter_map(|upload| own.catalogue().counterpart(Stored::parse(upload)?)).collect()
         }
     }
 
@@ -274,7 +302,7 @@ impl Planner<'_> {
         // An object that only a restore point needs is no new deletion, and takes no room in the trash.
         let is_old = periods.deleted().is_some_and(|deleted| deleted <= self.own_horizon());
         let periods = if is_old && periods.is_in_any(&plan.new_points) { periods } else { self.kept(&periods) };
-        let object = NewObject { name, entry: offered.entry, periods: Some(periods) };
+        let object = NewObject::of(name, offered.entry, Some(periods));
         let stage = plan.stage(offered.kind());
         if is_lost { stage.lost.push(object) } else { stage.fetches.push(object) }
     }
@@ -330,9 +358,9 @@ impl Planner<'_> {
             let is_lost = entry.hash.is_none() || offer.damaged.contains(&name);
             let stage = plan.stage(ObjectKind::Locks);
             if !is_lost {
-                stage.fetches.push(NewObject { name, entry, periods: None });
+                stage.fetches.push(NewObject::of(name, entry, None));
             } else if mode == Mode::Replace {
-                stage.lost.push(NewObject { name, entry, periods: None });
+                stage.lost.push(NewObject::of(name, entry, None));
             }
         }
         if mode == Mode::Replace {
@@ -355,7 +383,7 @@ impl Planner<'_> {
             facts.extend([Fact::Horizon(own_horizon), Fact::Head(peer.head())]);
             changes.push(Change::Latest(peer.catalogue().latest));
         }
-        if mode == Mode::Replace && (own.removals.is_some() || peer.removals.is_some()) {
+        if mode == Mode::Replace && own.has_restic_journal() && (own.removals.is_some() || peer.removals.is_some()) {
             changes.push(Change::RecordRemovals(false));
             changes.extend(peer.removals_as_changes());
         }

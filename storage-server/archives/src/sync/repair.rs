@@ -5,32 +5,45 @@ use std::collections::{BTreeMap, BTreeSet};
 use bursar_domain::store_point::Quota;
 use bursar_macros::boxed;
 use bursar_protocol::{ObjectInfo, ObjectKey, ObjectName, PAGE_OBJECTS_MAX};
+use tokio::sync::mpsc;
 
-use super::{Operation, Peer, Replica, SyncError, fetch::ReceivedParts, messages::Verdict, offer::Offer};
+use super::{Operation, Peer, Replica, SyncError, fetch::ReceivedParts, offer::Offer};
 use crate::{
-    state::{Entry, Stored, lost_records},
+    state::{Entry, Format, Stored, lost_records},
     store::{Arrival, Limits},
 };
 
 #[derive(Default)]
 pub(crate) struct Repairs {
     pub(crate) repaired: Vec<ObjectName>,
-    /// Whether the peer lacks an object too. What the next pass drops does not count: lost records, and objects that the peer has given up.
+    /// Whether the peer lacks an object too. What the next pass [drops](is_dropped) does not count.
     pub(crate) is_stuck: bool,
 }
 
 /// The files of the peer that have the contents of an object. If its hash is unknown, its key says which ones do.
 fn candidates(offer: &Offer, name: &ObjectName, entry: Entry) -> Vec<ObjectInfo> {
     let info = |name, Entry { size, hash }| Some(ObjectInfo { name, size, hash: hash? });
-    let Some(file) = Stored::parse(name).filter(|file| !file.is_lock()) else {
-        return Vec::from_iter(
-            offer.state.get(name).filter(|offered| !offered.contradicts(entry)).and_then(|it| info(name.clone(), it)),
-        );
+    let Some(file) = Stored::parse(name).filter(|file| offer.state.has_restic_journal() && !file.is_lock()) else {
+        let namesake = offer.state.get(name).filter(|offered| !offered.contradicts(entry)).and_then(|it| info(name.clone(), it));
+        let mut found = Vec::from_iter(namesake);
+        if found.is_empty() || offer.damaged.contains(name) {
+            let twins = offer.state.others().filter(|(other, offered)| *other != name && *offered == entry);
+            found.extend(twins.filter_map(|(other, offered)| info(other.clone(), offered)));
+        }
+        return found;
     };
     let is_identified =
         |offered: Stored| entry.hash.is_some() || file.key != ObjectKey::CONFIG || offered.arrived == file.arrived;
     let objects = offer.state.catalogue().with_key(file.key).filter(|it| !it.entry.contradicts(entry) && is_identified(it.file));
     objects.filter_map(|object| info(object.name(), object.entry)).collect()
+}
+
+/// Whether a damaged object ends without a repair: a lock, lost records, or an object that the peer has given up or deleted.
+fn is_dropped(offer: &Offer, name: &ObjectName, entry: Entry) -> bool {
+    if offer.state.has_object_journal() {
+        return offer.state.has_removed(name, entry);
+    }
+    *name == lost_records() || Stored::parse(name).is_some_and(|file| file.is_lock() || offer.state.has_given_up(file))
 }
 
 impl Replica<'_> {
@@ -61,9 +74,7 @@ impl Replica<'_> {
                 repairs.repaired.extend(round.repaired);
                 useless.extend(round.useless);
             }
-            let needs_repair = |file: Stored| !file.is_lock() && !offer.state.has_given_up(file);
-            repairs.is_stuck |=
-                remaining.keys().any(|name| *name != lost_records() && Stored::parse(name).is_none_or(needs_repair));
+            repairs.is_stuck |= remaining.iter().any(|(name, entry)| !is_dropped(&offer, name, *entry));
         }
         Ok(repairs)
     }
@@ -76,7 +87,7 @@ impl Replica<'_> {
             let offer = self.find(peer, page).await?;
             for (name, entry) in page {
                 let verdicts = peer.verify(candidates(&offer, name, *entry).into_iter().map(|it| it.name).collect()).await?;
-                if verdicts.iter().all(|(_, verdict)| *verdict != Verdict::Intact) {
+                if verdicts.iter().all(|(_, verdict)| !verdict.is_intact()) {
                     lost.insert(name.clone());
                 }
             }
@@ -93,21 +104,36 @@ impl Replica<'_> {
     }
 
     async fn find(&self, peer: &mut Peer, damaged: &[(ObjectName, Entry)]) -> Result<Offer, SyncError> {
-        let keys: BTreeSet<_> = damaged.iter().filter_map(|(name, _)| Some(Stored::parse(name)?.key)).collect();
-        Ok(Offer::parse(&peer.request(Operation::Find(keys.into_iter().collect())).await?)?)
+        let operation = match self.format {
+            Format::Restic => {
+                let keys: BTreeSet<_> = damaged.iter().filter_map(|(name, _)| Some(Stored::parse(name)?.key)).collect();
+                Operation::Find(keys.into_iter().collect())
+            }
+            Format::Objects => Operation::FindObjects(damaged.iter().map(|(name, entry)| (name.clone(), entry.hash)).collect()),
+        };
+        Ok(Offer::parse(&peer.request(operation).await?, self.format)?)
     }
 
     async fn replace(&self, peer: &mut Peer, mut sources: Vec<(ObjectInfo, Arrival)>) -> Result<RepairRound, SyncError> {
         let request = sources.iter().map(|(source, _)| source.clone()).collect();
-        let ReceivedParts { objects, reservation } =
-            self.receive(peer, request, Limits::of_transfer(Quota::Unlimited, 0)).await?;
-        let arrived = Vec::from_iter(sources.extract_if(.., |(source, _)| objects.contains(source)));
-        let attempted = Vec::from_iter(arrived.iter().map(|(source, arrival)| arrival.name(source).clone()));
-        let repaired = self.store.in_copy(self.copy, move |copy| Ok(copy.install_parts(arrived)?)).await?;
-        drop(reservation);
+        let mut attempted = Vec::new();
+        let mut repaired = Vec::new();
+        let (sender, written) = mpsc::channel(1);
+        let install = async {
+            let mut written = written;
+            while let Some(ReceivedParts { objects, reservation }) = self.sync_next(&mut written).await? {
+                let arrived = Vec::from_iter(sources.extract_if(.., |(source, _)| objects.contains(source)));
+                attempted.extend(arrived.iter().map(|(source, arrival)| arrival.name(source).clone()));
+                repaired.extend(self.store.in_copy(self.copy, move |copy| Ok(copy.install_parts(arrived)?)).await?);
+                drop(reservation);
+            }
+            Ok::<_, SyncError>(())
+        };
+        let receive = self.receive(peer, request, Limits::of_transfer(Quota::Unlimited, 0), sender);
+        let (received, installed) = tokio::join!(biased; receive, install);
+        installed.and(received)?;
         let verdicts = peer.verify(sources.into_iter().map(|(source, _)| source.name).collect()).await?;
-        let useless =
-            Vec::from_iter(verdicts.into_iter().filter(|(_, verdict)| *verdict != Verdict::Intact).map(|(name, _)| name));
+        let useless = Vec::from_iter(verdicts.into_iter().filter(|(_, verdict)| !verdict.is_intact()).map(|(name, _)| name));
         if attempted.is_empty() && useless.is_empty() {
             return Err(super::changed().into());
         }

@@ -11,7 +11,7 @@ use crate::{
     copy::Outgoing,
     pacer::Pacer,
     state::State,
-    store::{LockedCopy, StoreError},
+    store::{LockedCopy, StoreError, check_same_format},
 };
 
 pub(crate) struct Served {
@@ -43,7 +43,11 @@ impl Served {
                 return Ok(encode(&None::<Summary>));
             }
             LeftoverKind::Incoming { .. } => self.store.incoming(self.copy),
-            LeftoverKind::Vanished(state) => {
+            LeftoverKind::Vanished(mut state) => {
+                if let Operation::Changes { format, .. } = operation {
+                    check_same_format(&state, format)?;
+                    state.start_history(format);
+                }
                 let damaged = state.objects().map(|(name, _)| name).collect();
                 return describe(&OfferingCopy { state: &state, damaged }, &operation);
             }
@@ -93,7 +97,7 @@ impl Served {
         let mut verdicts = Vec::new();
         for name in names {
             verdicts.push(match store.verify(self.copy, &name).await {
-                Ok(_) => Verdict::Intact,
+                Ok(object) => Verdict::Intact(object.hash),
                 Err(refusal) if refusal.code == Code::ObjectDamaged => Verdict::Damaged,
                 Err(refusal) if refusal.code == Code::ObjectNotFound => Verdict::Absent,
                 Err(refusal) => return Err(refusal),
@@ -108,8 +112,8 @@ fn prepare(copy: &mut LockedCopy<'_>, subject: Subject, operation: &Operation) -
     if copy.state().has_journal() && copy.has_replaced_file() {
         copy.audit()?;
     }
-    if matches!(operation, Operation::Changes { .. }) {
-        copy.start_journal(Timestamp(0))?;
+    if let Operation::Changes { format, .. } = *operation {
+        copy.start_journal(format, Timestamp(0))?;
         // The caller takes what the copy shows for its position. A move takes the head as it is, and a merge goes by the objects of
         // a leftover that has none.
         let head = copy.state().head();
@@ -129,9 +133,10 @@ fn describe(copy: &OfferingCopy<'_>, operation: &Operation) -> Result<Vec<u8>, A
     let state = copy.state;
     match *operation {
         Operation::Compare { caller, .. } => Ok(encode(&state.has_journal().then(|| Summary::of(state, caller)))),
-        Operation::Changes { caller, wants_whole } => Ok(copy.changes(caller, wants_whole)),
+        Operation::Changes { caller, wants_whole, .. } => Ok(copy.changes(caller, wants_whole)),
         Operation::Find(ref keys) => Ok(copy.with_keys(keys)),
-        Operation::Read(_) | Operation::Verify(_) | Operation::Follow => {
+        Operation::FindObjects(ref wanted) => Ok(copy.with_names_or_hashes(wanted)),
+        Operation::Read(_) | Operation::Want(_) | Operation::Verify(_) | Operation::Follow => {
             Err(Code::ServerBusy.because("the copy cannot carry out this request"))
         }
     }

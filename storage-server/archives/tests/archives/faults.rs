@@ -23,7 +23,7 @@ pub enum Fault {
     None,
     /// Opening this file fails.
     BadInode(&'static str, i32),
-    /// No file can be created or extended. With `EROFS`, none can get a new name either.
+    /// No file can be created or extended. With `EROFS`, none can be renamed or removed either.
     WritesFail(i32),
     NoFileSystemSync,
     DirectorySyncsFail,
@@ -167,6 +167,9 @@ impl Folder for FaultyFolder {
 
     fn remove(&self, name: &str) -> io::Result<()> {
         self.faults.count(0)?;
+        if matches!(self.faults.get(), Fault::WritesFail(EROFS)) {
+            return Err(io::Error::from_raw_os_error(EROFS));
+        }
         self.folder.remove(name)
     }
 

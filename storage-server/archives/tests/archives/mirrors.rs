@@ -1,5 +1,6 @@
 //! A source and its mirror on two servers.
 
+mod object_journals;
 mod repositories;
 
 use std::{fs, time::Duration};
@@ -29,7 +30,8 @@ const fn with_guid(location: Location, guid: u8) -> Location {
 fn link(own: Location, role: Role, partner: Location, is_repository: bool) -> Link {
     let primary = Address::parse("address", &address(partner.server).to_string()).unwrap();
     let addresses = Addresses { primary, secondary: None, ports: Ports { peer: 4283, transfer: 4286 } };
-    let pairing = Pairing { role, partner, addresses, is_repository, reserve_percent: 0, defers_deletions: false, seal: None };
+    let seal = matches!(role, Role::TakingBack | Role::HandingBack).then_some(generation(6));
+    let pairing = Pairing { role, partner, addresses, is_repository, reserve_percent: 0, defers_deletions: false, seal };
     Link { own, issued: generation(6), fence: ROUTE.to.copy.generation, pairing: Some(pairing) }
 }
 

@@ -4,7 +4,10 @@ use std::{
     fmt::Debug,
     fs, io,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use async_trait::async_trait;
@@ -145,6 +148,7 @@ pub struct Projection {
     pub route: Mutex<Option<Route>>,
     pub pair: Mutex<Option<Pair>>,
     pub mirror_rate: Mutex<Option<u64>>,
+    allows_journals: AtomicBool,
     home: Location,
     dialer: Dialer,
 }
@@ -161,6 +165,10 @@ impl Host for Projection {
 
     fn active_move(&self, id: MoveId) -> Option<Route> {
         self.route.lock().unwrap().filter(|_| id == MOVE)
+    }
+
+    fn allows_journals(&self) -> bool {
+        self.allows_journals.load(Ordering::Relaxed)
     }
 
     async fn pair(&self, id: MoveId) -> Option<Pair> {
@@ -254,6 +262,7 @@ impl Server {
             route: Mutex::default(),
             pair: Mutex::default(),
             mirror_rate: Mutex::default(),
+            allows_journals: AtomicBool::new(false),
             home,
             dialer: ca.dialer(Arc::clone(&network), &credentials, ca.local_node(me, [1; 16])),
         });
@@ -291,6 +300,11 @@ impl Server {
 
     pub fn home(&self) -> CopyId {
         self.projection.home.copy
+    }
+
+    /// The cluster reaches feature level 7.
+    pub fn allow_journals(&self) {
+        self.projection.allows_journals.store(true, Ordering::Relaxed);
     }
 
     pub fn configure(&self, change: impl FnOnce(&mut HostedStorePoint)) {

@@ -13,7 +13,7 @@ use bursar_archives::{
     ArchiveStore, Host, HostedStorePoint, LinkFiles, MirrorHost, Pair, RepositoryHost, Source, TermsFiles, Visit,
 };
 use bursar_domain::{
-    ArchiveGuid, DestinationId, Epoch, MoveId, Projection, RepositoryName, ServerId, StorePointId,
+    ArchiveGuid, DestinationId, Epoch, Level, MoveId, Projection, RepositoryName, ServerId, StorePointId,
     archive::{AccessSummary, CopyId, Generation, Location, Report, TicketKey},
     archive_move::Route,
     destination::DailyWindow,
@@ -32,7 +32,7 @@ use super::{Clients, Reports, access_log::AccessLog, repair::pair_of};
 use crate::{
     directory::DataDirectory,
     environment::Environment,
-    member::{DiskUsage, FleetProjection, fleet_projection::dial_address},
+    member::{DiskUsage, FleetProjection, fleet_projection::dial_address, level::AgreedLevel},
     store_points::{Owner, StorePointLocation},
 };
 
@@ -73,8 +73,16 @@ pub(in crate::member) struct Stores {
     pub(super) clients: Clients,
     pub(super) fleet_projection: watch::Receiver<FleetProjection>,
     pub(super) disk_usage: Arc<DiskUsage>,
+    level: Arc<AgreedLevel>,
     /// A store holds the locks of its copies, so it is kept while its store point is offline.
     stores: Mutex<BTreeMap<StorePointId, Arc<LocalStore>>>,
+}
+
+/// What the data path must know of the fleet and of the disks.
+pub(in crate::member) struct Inputs {
+    pub fleet_projection: watch::Receiver<FleetProjection>,
+    pub disk_usage: Arc<DiskUsage>,
+    pub level: Arc<AgreedLevel>,
 }
 
 /// The ways from the data path to the ledger.
@@ -100,9 +108,8 @@ impl Stores {
         environment: Environment,
         directory: &DataDirectory,
         dialer: Dialer,
+        Inputs { fleet_projection, disk_usage, level }: Inputs,
         Outputs { reports, clients }: Outputs,
-        fleet_projection: watch::Receiver<FleetProjection>,
-        disk_usage: Arc<DiskUsage>,
     ) -> Self {
         let (terms, volumes) = (directory.repository_terms(), Arc::clone(&environment.volumes));
         let (links, link_volumes) = (directory.mirror_links(), Arc::clone(&volumes));
@@ -118,6 +125,7 @@ impl Stores {
             clients,
             fleet_projection,
             disk_usage,
+            level,
             stores: Mutex::default(),
         }
     }
@@ -202,6 +210,10 @@ impl Host for Stores {
             fleet.tasks.moves.values().any(|task| task.route.from.copy == copy && task.route.to.copy.generation == fence)
         };
         current.first_position >= Some(fence) && !current.fleet().is_some_and(is_of_active_move)
+    }
+
+    fn allows_journals(&self) -> bool {
+        self.level.get() >= Level::SEVENTH
     }
 
     fn reach(&self, copy: Location, attempt: usize) -> Result<Source, String> {
