@@ -58,7 +58,8 @@ impl Parser {
         if !self.has_version {
             self.state.version = 0;
         }
-        let tail = end.filter(|end| self.has_version && !self.has_invalid_line && end.is_compact(&self.state));
-        Contents { state: self.state, tail, has_gaps: false }
+        let is_whole = end.is_some() && self.has_version && !self.has_invalid_line;
+        let tail = end.filter(|end| is_whole && end.is_compact(&self.state));
+        Contents { state: self.state, tail, is_whole, has_gaps: false }
     }
 }

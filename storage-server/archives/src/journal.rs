@@ -160,8 +160,8 @@ impl Parser {
             }
             self.state.version = self.damaged_until.unwrap_or(0);
         }
-        let is_whole = !has_gaps && !self.has_invalid_line && self.pending.is_empty();
-        Contents { tail: end.filter(|end| is_whole && end.is_compact(&self.state)), state: self.state, has_gaps }
+        let is_whole = end.is_some() && !has_gaps && !self.has_invalid_line && self.pending.is_empty();
+        Contents { tail: end.filter(|end| is_whole && end.is_compact(&self.state)), state: self.state, is_whole, has_gaps }
     }
 }
 

@@ -29,6 +29,8 @@ pub(crate) struct Contents {
     pub(crate) state: State,
     /// `None` if the file must be rewritten, because it is invalid or mostly outdated.
     pub(crate) tail: Option<Tail>,
+    /// Whether the file exists, and all its lines are valid.
+    pub(crate) is_whole: bool,
     /// Whether it is a journal that has lost lines before its end.
     pub(crate) has_gaps: bool,
 }

@@ -37,6 +37,8 @@ pub(crate) const MIRRORED_OBJECTS_MAX: u64 = 2 * repository::OBJECTS_MAX;
 /// whole state, which is then not much more than its changes.
 const RECENT_MIN: usize = 1_000;
 const OBJECTS_PER_RECENT: usize = 16;
+/// A copy remembers the removals of all objects that it can hold, and up to so many more.
+const SPARE_REMOVALS_MAX: usize = 25_000;
 
 /// The format of an archive, which says what the names of its objects mean.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -430,15 +432,16 @@ impl State {
         }
     }
 
-    /// Beyond the limit, it forgets the older half. A copy that still has one of those objects then brings it back.
+    /// Beyond the limit, it forgets the oldest. A copy that still has one of those objects then brings it back.
     fn record_removal(&mut self, removal: Hash, number: u64) {
         let Some(removals) = &mut self.removals else { return };
         removals.insert(removal, number);
-        if removals.len() as u64 > OBJECTS_MAX {
-            let mut numbers = Vec::from_iter(removals.values().copied());
-            numbers.sort_unstable();
-            let median = numbers[numbers.len() / 2];
-            removals.retain(|_, number| *number > median);
+        if removals.len() > OBJECTS_MAX as usize + SPARE_REMOVALS_MAX {
+            let mut by_age = Vec::from_iter(removals.iter().map(|(removal, number)| (*number, *removal)));
+            by_age.sort_unstable();
+            for (_, removal) in &by_age[..SPARE_REMOVALS_MAX] {
+                removals.remove(removal);
+            }
         }
     }
 
@@ -467,5 +470,27 @@ impl State {
     fn count(&mut self, former: Option<Entry>, entry: Option<Entry>) {
         self.bytes += u128::from(entry.map_or(0, |entry| entry.size));
         self.bytes -= u128::from(former.map_or(0, |former| former.size));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_oldest_removals_are_forgotten() {
+        let key = |number: u64| {
+            let mut hash = Hash::ZERO;
+            hash.0[..8].copy_from_slice(&number.to_le_bytes());
+            hash
+        };
+        let mut state = State::with_history(Format::Objects);
+        let forgotten = SPARE_REMOVALS_MAX as u64;
+        for number in 0..=OBJECTS_MAX + forgotten {
+            state.apply(&Change::Removal(key(number), number));
+        }
+        let removals = state.removals.expect("the format has them");
+        assert_eq!(removals.len() as u64, OBJECTS_MAX + 1);
+        assert_eq!(removals.values().min(), Some(&forgotten));
     }
 }

@@ -236,7 +236,7 @@ impl Replica<'_> {
         for wants_whole in [mode == Mode::Join, true] {
             let Some(pass) = self.prepare(peer, mode, wants_whole).await? else { return Ok(Outcome::Diverged) };
             let PlannedPass { summary, is_whole, .. } = pass;
-            let is_comparable = mode == Mode::Replace || (mode != Mode::Join && !pass.plan.has_better_entry);
+            let is_comparable = mode != Mode::Join && !pass.plan.has_better_entry;
             let outcome = self.apply(peer, pass).await?.ok_or_else(changed)?;
             if outcome != Outcome::Done || !is_comparable || self.has_digest_of(summary, mode).await? {
                 return Ok(outcome);
@@ -395,8 +395,12 @@ impl Replica<'_> {
                 vec![Edit::fact(Fact::Head(partial))]
             })
         };
-        if plan.has_additions() || (self.format == Format::Objects && !plan.removals.is_empty()) {
+        let damaged = std::mem::take(&mut plan.damaged_removals);
+        if plan.has_additions() || !damaged.is_empty() || (self.format == Format::Objects && !plan.removals.is_empty()) {
             self.commit(&mut baseline, begin).await?;
+        }
+        if !damaged.is_empty() {
+            self.commit(&mut baseline, move |copy| Ok(copy.remove(damaged).map(|()| Vec::new())?)).await?;
         }
         for stage in std::mem::take(&mut plan.additions) {
             plan.damaged_at_peer.extend(self.add(peer, &mut baseline, stage).await?);
@@ -482,11 +486,9 @@ impl Retention {
 fn remove_superseded(copy: &mut LockedCopy<'_>, names: &[ObjectName], mode: Mode) -> Result<(), StoreError> {
     // No repair reads an incoming copy while its move runs.
     if mode != Mode::Replace && !names.is_empty() {
-        let mut damaged = copy.damaged_entries();
-        let intact = Vec::from_iter(names.iter().filter(|name| damaged.remove(name).is_none()));
-        let needed: BTreeSet<_> = damaged.into_values().filter_map(|entry| entry.hash).collect();
+        let needed: BTreeSet<_> = copy.damaged_entries().into_values().filter_map(|entry| entry.hash).collect();
         let is_needed = |name: &&ObjectName| copy.state().get(name).and_then(|it| it.hash).is_some_and(|it| needed.contains(&it));
-        if let Some(name) = intact.into_iter().find(is_needed) {
+        if let Some(name) = names.iter().find(is_needed) {
             return Err(Code::ServerBusy.because(format!("object {name} must first repair one with the same contents")).into());
         }
     }

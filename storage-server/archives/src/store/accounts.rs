@@ -278,7 +278,8 @@ impl Reservation {
 
     /// Takes the room of objects that are written, to keep it until an account has them.
     pub(crate) fn split_off(&mut self, bytes: u64) -> Self {
-        let bytes = bytes.min(self.bytes);
+        // An incoming copy has counted them already.
+        let bytes = bytes.min(self.bytes.saturating_sub(self.unwritten));
         self.bytes -= bytes;
         Self { store: self.store.clone(), bytes, unwritten: 0 }
     }

@@ -44,6 +44,8 @@ struct Records {
     suspects: Vec<ObjectName>,
     tails: Tails,
     has_gaps: bool,
+    /// Whether no synced record can be missing.
+    are_complete: bool,
 }
 
 impl LockedCopy<'_> {
@@ -56,7 +58,8 @@ impl LockedCopy<'_> {
         let folder = &*self.folder;
         let mut sections = Sections::of(folder)?;
         let inventories = Inventories::of(self.store, self.id, Some(folder));
-        let Records { state: mut reread, suspects: outdated, mut tails, has_gaps } = self.read_records(&inventories)?;
+        let Records { state: mut reread, suspects: outdated, mut tails, has_gaps, are_complete } =
+            self.read_records(&inventories)?;
         let state = reread.as_mut().unwrap_or(&mut self.state);
         let known = self.store.account(|accounts| accounts.get(self.id).map(Markers::of));
         if known.is_some() {
@@ -74,8 +77,7 @@ impl LockedCopy<'_> {
         }
         let Differences { mut unknown, mut vanished } = differences;
         // Otherwise the journal may have lost the record of a later put.
-        let has_current_duplicate = tails[1].is_some() && !has_gaps;
-        if state.has_object_journal() && has_current_duplicate {
+        if state.has_object_journal() && are_complete {
             unknown = remove_deleted_files(folder, state, unknown)?;
         }
         if sections.has_unlisted {
@@ -108,6 +110,8 @@ impl LockedCopy<'_> {
         let are_shards_synced = sync_shards(folder, &sections.shards).is_ok();
         // A journal with gaps that was rewritten without these files would let them expire.
         let may_record = changes.is_empty() || (are_shards_synced && sync_copy(folder).is_ok()) || has_gaps;
+        // In the format `objects`, their puts can have been acknowledged. A move must not leave them behind.
+        let may_record = may_record || state.has_object_journal();
         let saved = save(&inventories, state, &changes, tails, may_record);
         if saved.is_complete {
             self.writer.unrecorded_deletions.clear();
@@ -134,13 +138,13 @@ impl LockedCopy<'_> {
     fn read_records(&self, inventories: &Inventories<'_>) -> io::Result<Records> {
         let tails = self.writer.tails;
         let is_recorded = self.is_state_current && self.state.has_journal() && tails.iter().any(Option::is_some);
-        let from_memory = |tails| Records { state: None, suspects: Vec::new(), tails, has_gaps: false };
+        let from_memory = |tails| Records { state: None, suspects: Vec::new(), tails, has_gaps: false, are_complete: true };
         // In the format `objects`, a file that is behind can name suspects.
         let may_skip = self.state.has_restic_journal() || tails[0].is_some();
         if is_recorded && may_skip && inventories.are_intact(&self.state, tails) {
             return Ok(from_memory(tails.map(|tail| tail.filter(|tail| tail.is_compact(&self.state)))));
         }
-        let Found { newest, outdated, tails, has_gaps } = inventories.read()?;
+        let Found { newest, outdated, tails, has_gaps, are_whole } = inventories.read()?;
         if is_recorded && (has_gaps || newest.version < self.state.version) {
             warn!(copy = %self.id, "journal and duplicate have lost records, writing them again");
             return Ok(from_memory([None; 2]));
@@ -152,7 +156,7 @@ impl LockedCopy<'_> {
         {
             suspects.extend(newest.objects().filter(|(name, entry)| outdated.get(name) != Some(*entry)).map(|(name, _)| name));
         }
-        Ok(Records { state: Some(newest), suspects, tails, has_gaps })
+        Ok(Records { state: Some(newest), suspects, tails, has_gaps, are_complete: are_whole && !has_gaps })
     }
 
     fn publish_audit(&self, Markers { seal, damaged }: Markers) {
@@ -223,7 +227,7 @@ struct Saved {
 /// Applies what an audit has found, and rewrites the files that are behind.
 ///
 /// A killed process may have left the names of objects unsynced. If they cannot be synced, they must not be recorded. An inventory
-/// serves them all the same, and a journal leaves them to the next audit.
+/// serves them all the same, and the journal of a repository leaves them to the next audit.
 fn save(inventories: &Inventories<'_>, state: &mut State, changes: &[Change], mut tails: Tails, may_record: bool) -> Saved {
     if may_record && !changes.is_empty() {
         changes.iter().for_each(|change| state.apply(change));

@@ -20,7 +20,7 @@ use super::{ArchiveStore, LockedCopy};
 use crate::{
     object::read_entry,
     shards::{Section, Sections},
-    state::{Entry, State, Stored},
+    state::{Entry, Format, State, Stored},
 };
 
 /// The pause between two comparisons in the background, for each object of the copy. So they take the same small share of the
@@ -51,7 +51,11 @@ impl Differences {
 
 /// Whether a file without an entry is none of the copy's own.
 fn is_foreign(state: &State, name: &ObjectName) -> bool {
-    if state.has_restic_journal() { Stored::parse(name).is_none() } else { Stored::is_derived(name) }
+    match state.format() {
+        Some(Format::Restic) => Stored::parse(name).is_none(),
+        Some(Format::Objects) => false,
+        None => Stored::is_derived(name),
+    }
 }
 
 /// Lists [`Sections`] without the lock of the copy, with one job for each.

@@ -3,7 +3,10 @@
 //! A disk that returns in an older state brings an older inventory with it. The duplicate is newer then, and names what is lost. It
 //! also takes the changes that a full or read-only disk refuses. Either file may fall behind; the higher version counts.
 
-use std::{collections::BTreeSet, io, mem};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io, mem,
+};
 
 use bursar_domain::archive::CopyId;
 use bursar_net::Folder;
@@ -64,23 +67,27 @@ pub(super) struct Found {
     pub(super) tails: Tails,
     /// Whether `newest` is only what is left of a damaged journal.
     pub(super) has_gaps: bool,
+    /// Whether both files are whole. Then `newest` has each record that was synced to one of them.
+    pub(super) are_whole: bool,
 }
 
 impl Found {
     fn of(own: Contents, duplicate: Contents) -> Self {
         let rank = |contents: &Contents| (contents.state.version, contents.state.has_journal(), !contents.has_gaps);
+        let are_whole = own.is_whole && duplicate.is_whole;
         if rank(&duplicate) > rank(&own) {
-            let Contents { state, tail, has_gaps } = duplicate;
-            return Self { newest: state, outdated: Some(own.state), tails: [None, tail], has_gaps };
+            let Contents { state, tail, has_gaps, .. } = duplicate;
+            return Self { newest: state, outdated: Some(own.state), tails: [None, tail], has_gaps, are_whole };
         }
         let tails = [own.tail, duplicate.tail.filter(|_| duplicate.state == own.state)];
-        Self { newest: own.state, outdated: None, tails, has_gaps: own.has_gaps }
+        Self { newest: own.state, outdated: None, tails, has_gaps: own.has_gaps, are_whole }
     }
 
     /// See [`may_continue`]. `remains` is what the damaged file yields alone.
     fn continued(intact: State, remains: State, damaged: RecordFile<'_>) -> io::Result<Self> {
         let continued = damaged.read_after(intact)?;
-        Ok(Self { has_gaps: continued.is_none(), newest: continued.unwrap_or(remains), outdated: None, tails: [None; 2] })
+        let has_gaps = continued.is_none();
+        Ok(Self { newest: continued.unwrap_or(remains), outdated: None, tails: [None; 2], has_gaps, are_whole: false })
     }
 }
 
@@ -118,7 +125,7 @@ impl<'f> Inventories<'f> {
         let [own_file, duplicate_file] = self.files(format);
         let own = own_file.map_or(Ok(None), read)?.unwrap_or_default();
         let mut found = if duplicate_file.zip(own.tail).is_some_and(|(file, tail)| file.has_bytes_of(tail)) {
-            Found { newest: own.state, outdated: None, tails: [own.tail; 2], has_gaps: false }
+            Found { newest: own.state, outdated: None, tails: [own.tail; 2], has_gaps: false, are_whole: true }
         } else {
             let duplicate = duplicate_file.map_or(Ok(None), read)?.unwrap_or_default();
             match (own_file, duplicate_file) {
@@ -306,9 +313,10 @@ impl LockedCopy<'_> {
     /// Whether a file has fallen behind, or is mostly outdated.
     pub(super) fn must_rewrite_inventory(&self) -> bool {
         let [own, duplicate] = self.writer.tails;
-        let objects = self.state.size().objects;
+        let removals = self.state.removals.as_ref().filter(|_| self.state.has_object_journal());
+        let lines = (self.state.len() + removals.map_or(0, BTreeMap::len)) as u64;
         let is_behind = own.is_none() || (duplicate.is_none() && self.store.0.open_duplicates.is_some());
-        let changes_max = if is_behind { objects / OBJECTS_PER_CATCH_UP } else { compaction_threshold(objects) };
+        let changes_max = if is_behind { lines / OBJECTS_PER_CATCH_UP } else { compaction_threshold(lines) };
         let is_unsaved = self.writer.has_unsaved_findings || !self.writer.unrecorded_deletions.is_empty();
         is_unsaved || self.writer.unaudited_changes > changes_max
     }

@@ -41,10 +41,16 @@ impl ArchiveStore {
 
     /// `None` if the copy has damage that is not carried.
     async fn digest_for_move(&self, copy: CopyId, on_damage: OnDamage) -> Result<Option<Hash>, ArchiveRefusal> {
-        match self.in_copy(copy, |copy| Ok(copy.state.has_journal().then(|| copy.state.whole_digest()))).await? {
-            Some(digest) => Ok(Some(digest).filter(|_| on_damage == OnDamage::Carry || !self.has_damage(copy))),
-            None => Ok(self.manifest(copy, on_damage).await?.ok().map(|manifest| manifest.digest())),
+        let journal =
+            self.in_copy(copy, |copy| Ok(copy.state.format().map(|format| (format, copy.state.whole_digest())))).await?;
+        let Some((format, digest)) = journal else {
+            return Ok(self.manifest(copy, on_damage).await?.ok().map(|manifest| manifest.digest()));
+        };
+        if !self.has_damage(copy) {
+            return Ok(Some(digest));
         }
+        let can_carry = format == Format::Restic || self.list_damaged(copy).await?.unreadable.is_empty();
+        Ok((on_damage == OnDamage::Carry && can_carry).then_some(digest))
     }
 
     /// Each object of a repository has the name that it would have without a journal, so that clients can tell the trash.

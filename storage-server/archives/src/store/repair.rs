@@ -118,10 +118,15 @@ impl LockedCopy<'_> {
         self.commit(known.map(|object| Edit::Expect(object.name.clone(), Entry::from(object), None)).collect())
     }
 
-    /// A file with other contents may be their only copy. Without a journal, it can be a version of the object, so only a person
-    /// replaces it. With one, the repair [keeps](Self::keep_as_lost) it.
+    /// A file with other contents may be their only copy. If it can be a newer version of the object, only a person replaces it.
+    /// Otherwise the repair [keeps](Self::keep_as_lost) it.
     pub(super) fn may_repair(&self, object: &ObjectInfo) -> io::Result<bool> {
-        Ok(self.is_lacking(object) && (self.state.has_journal() || !self.has_other_contents(object)?))
+        if !self.is_lacking(object) || self.state.has_restic_journal() {
+            return Ok(self.is_lacking(object));
+        }
+        let is_older = |found| self.state.has_object_journal() && self.state.has_removed(&object.name, found);
+        let found = read_entry(&*self.folder, &object.name)?;
+        Ok(found.is_none_or(|found| !found.contradicts(Entry::from(object)) || is_older(found)))
     }
 
     pub(super) fn has_other_contents(&self, object: &ObjectInfo) -> io::Result<bool> {

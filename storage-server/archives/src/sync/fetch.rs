@@ -44,7 +44,7 @@ pub(super) struct ReceivedParts {
     pub(super) reservation: Reservation,
 }
 
-/// In the format `objects`, a name can have other contents. Those of a join are from a put that has come in between.
+/// In the format `objects`, a name can have other contents. A join replaces none: they are from a put since its plan.
 fn free_names(copy: &mut LockedCopy<'_>, objects: &[NewObject], mode: Mode) -> Result<(), StoreError> {
     if !copy.state().has_object_journal() {
         return Ok(());
@@ -52,7 +52,10 @@ fn free_names(copy: &mut LockedCopy<'_>, objects: &[NewObject], mode: Mode) -> R
     let mut replaced = Vec::new();
     for object in objects {
         match copy.state().get(object.own_name()) {
-            Some(_) if mode == Mode::Join => return Err(changed().into()),
+            Some(_) if mode == Mode::Join => {
+                let detail = format!("the name {} is in use, so the object of the other copy cannot get it", object.own_name());
+                return Err(Code::ServerBusy.because(detail).into());
+            }
             Some(former) if former.contradicts(object.entry) => replaced.push(object.own_name().clone()),
             _ => {}
         }

@@ -50,6 +50,8 @@ pub(super) struct Plan {
     pub(super) hides_objects: bool,
     /// The objects that the peer no longer has, if no trash keeps them. Also [`lost_records`], once they are replaced.
     pub(super) removals: Vec<ObjectName>,
+    /// Like `removals`, for damaged objects of the format `objects`. They go first, so that no intact object waits for their repair.
+    pub(super) damaged_removals: Vec<ObjectName>,
     /// Whether the own copy knows the hash of an object, and the peer does not. Their digests then differ.
     pub(super) has_better_entry: bool,
     /// The damaged objects whose loss was accepted for the peer.

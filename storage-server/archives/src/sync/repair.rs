@@ -41,7 +41,7 @@ fn candidates(offer: &Offer, name: &ObjectName, entry: Entry) -> Vec<ObjectInfo>
 /// Whether a damaged object ends without a repair: a lock, lost records, or an object that the peer has given up or deleted.
 fn is_dropped(offer: &Offer, name: &ObjectName, entry: Entry) -> bool {
     if offer.state.has_object_journal() {
-        return offer.state.has_removed(name, entry);
+        return offer.state.has_removed(name, entry) && offer.state.get(name) != Some(entry);
     }
     *name == lost_records() || Stored::parse(name).is_some_and(|file| file.is_lock() || offer.state.has_given_up(file))
 }

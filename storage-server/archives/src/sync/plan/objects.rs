@@ -29,7 +29,9 @@ impl Planner<'_> {
                 Some(_) if offered.hash.is_none() => plan.has_better_entry = true,
                 Some(entry) if entry.hash.is_none() && mode == Mode::Join => {}
                 Some(_) if mode == Mode::Join => self.keep_both(&mut plan, object),
-                Some(entry) if entry.hash.is_none() || self.is_superseded(name, entry) => {
+                Some(entry) if entry.hash.is_none() => self.add_object(&mut plan, REPLACEMENTS, object),
+                Some(entry) if self.is_superseded(name, entry) => {
+                    plan.damaged_removals.extend(self.damaged.get(name).cloned());
                     self.add_object(&mut plan, REPLACEMENTS, object);
                 }
                 Some(_) => return None,
@@ -40,7 +42,8 @@ impl Planner<'_> {
                 if !self.is_superseded(name, entry) {
                     return None;
                 }
-                plan.removals.push(name.clone());
+                let removals = if self.damaged.contains(name) { &mut plan.damaged_removals } else { &mut plan.removals };
+                removals.push(name.clone());
             }
         }
         plan.history.extend(self.new_removals());

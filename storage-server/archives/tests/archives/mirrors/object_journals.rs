@@ -147,6 +147,58 @@ async fn file_stays_if_the_record_of_its_put_may_be_lost() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn file_stays_if_only_an_older_duplicate_is_left() {
+    let Sites { mut source, .. } = with_journals(&["again"]).await;
+    source.delete("again").await.unwrap();
+    let duplicate = source.disk.mirrors.path().join(HOME.copy.to_string());
+    let before_the_put = fs::read(&duplicate).unwrap();
+    source.put("again", 10).await.unwrap();
+
+    fs::write(duplicate, before_the_put).unwrap();
+    source.disk.remove(&format!("{}/journal.objects", HOME.copy));
+    source.restart();
+
+    assert_eq!(listed(&source).await, ["again"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn failing_disk_mirrors_objects_whose_records_are_lost() {
+    let mut sites = with_journals(&[]).await;
+    let names = ["config.1700000000000.json", "plain"];
+    let journal = sites.source.disk.path(&format!("{}/journal.objects", HOME.copy));
+    let before_the_puts = fs::read(&journal).unwrap();
+    for name in names {
+        sites.source.put(name, 10).await.unwrap();
+    }
+
+    fs::write(journal, before_the_puts).unwrap();
+    sites.source.disk.faults.set(Fault::DirectorySyncsFail);
+    lose_duplicate_inventories(&mut sites.source);
+
+    sites.sync().await;
+    assert_eq!(objects(&sites.mirror), names);
+}
+
+#[tokio::test(start_paused = true)]
+async fn deleted_damage_holds_back_no_replacement() {
+    let sites = with_journals(&[]).await;
+    // Empty objects have the same contents.
+    for name in ["backup-1", "latest"] {
+        sites.source.put(name, 0).await.unwrap();
+    }
+    sites.sync().await;
+    sites.mirror.disk.remove(&path(&sites.mirror, "backup-1"));
+    assert_eq!(sites.mirror.damage().await, damaged(1, "backup-1"));
+
+    for name in ["backup-1", "latest"] {
+        sites.source.delete(name).await.unwrap();
+    }
+    sites.source.put("latest", 10).await.unwrap();
+
+    sites.sync().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn older_mirror_follows_deletions_that_are_not_recent() {
     let mut sites = with_journals(&["deleted", "kept"]).await;
     let older = Snapshot::of(&sites.mirror.disk);
