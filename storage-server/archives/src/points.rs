@@ -4,6 +4,10 @@ pub(crate) fn source_sealed() {
     bursar_net::point!("archive.copy.sealed");
 }
 
+pub(crate) fn parts_of_move_synced() {
+    bursar_net::point!("archive.copy.synced");
+}
+
 pub(crate) fn parts_synced() {
     bursar_net::point!("mirror.objects.synced");
 }

@@ -107,7 +107,7 @@ impl Batch {
 
     fn sync_and_rename(&self) -> io::Result<()> {
         self.parts.sync()?;
-        bursar_net::point!("archive.copy.synced");
+        crate::points::parts_of_move_synced();
         let rename = |name| self.parts.folder.rename(&file_name(PART, name), &file_name(OBJECT, name));
         self.parts.objects().try_for_each(|object| rename(&object.name))
     }

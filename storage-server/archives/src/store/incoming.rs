@@ -28,6 +28,10 @@ impl ArchiveStore {
         lock(&self.0.incoming).entry(copy).or_insert_with(|| self.new_incoming()).clone()
     }
 
+    pub(crate) fn is_incoming(&self) -> bool {
+        self.0.suffix == INCOMING
+    }
+
     pub(crate) fn forget_incoming(&self, copy: CopyId) {
         let _freed_without_the_mutex = lock(&self.0.incoming).remove(&copy);
     }

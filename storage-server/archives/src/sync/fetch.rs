@@ -229,7 +229,11 @@ impl Replica<'_> {
         let Some(WrittenParts { parts, reservation }) = written.recv().await else { return Ok(None) };
         let objects = parts.objects().cloned().collect();
         self.in_transfer(move || parts.sync_or_remove()).await?;
-        crate::points::parts_synced();
+        if self.store.is_incoming() {
+            crate::points::parts_of_move_synced();
+        } else {
+            crate::points::parts_synced();
+        }
         Ok(Some(ReceivedParts { objects, reservation }))
     }
 

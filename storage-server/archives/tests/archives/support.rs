@@ -35,7 +35,7 @@ use tokio::{
     task::JoinHandle,
 };
 
-use crate::faults::Faults;
+use crate::faults::{Fault, Faults};
 
 pub const MIB: usize = 1 << 20;
 pub const MOVE: MoveId = MoveId(1);
@@ -100,6 +100,12 @@ impl Disk {
     pub fn reopen(&self) -> ArchiveStore {
         let (open, open_mirrors) = (opener(&self.directory, &self.faults), opener(&self.mirrors, &self.mirror_faults));
         ArchiveStore::with_duplicates(Arc::new(TaskBlocking), open, open_mirrors).with_batching(self.batching)
+    }
+
+    /// For the store point and the duplicates.
+    pub fn set_fault(&self, fault: Fault) {
+        self.faults.set(fault);
+        self.mirror_faults.set(fault);
     }
 
     pub fn snapshot(&self) -> TempDir {

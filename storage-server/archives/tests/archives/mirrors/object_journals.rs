@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use super::{MIRROR, Sites, is_equal, link, lose_duplicate_inventories, objects, path, repaired};
 use crate::{
-    faults::{EROFS, Fault},
+    faults::{EROFS, Fault, Work},
     support::{Disk, HOME, MOVE, ROUTE, Server, code, copy_contents, damaged, file, generation, object},
 };
 
@@ -98,6 +98,42 @@ async fn mirror_that_lags_during_the_upgrade_brings_nothing_back() {
 
     let files = sites.mirror.disk.names(&MIRROR.copy.to_string());
     assert_eq!(files, ["journal.objects", "object.config.2024", "object.kept"]);
+}
+
+/// The source converts with its first deletion, and the mirror with the pass that follows. Returns whether all steps have succeeded.
+async fn change_and_mirror(sites: &Sites) -> bool {
+    let deleted =
+        async |name| sites.source.delete(name).await.map_or_else(|it| it.code() == Some(Code::ObjectNotFound), |()| true);
+    deleted("deleted").await
+        && deleted("replaced").await
+        && sites.source.put("replaced", 20).await.is_ok()
+        && sites.send().await.is_ok_and(is_equal)
+}
+
+#[tokio::test(start_paused = true)]
+async fn conversion_and_pass_survive_a_kill_at_each_step() {
+    for step in (0..).step_by(scaled(7, 1)) {
+        let mut sites = Sites::with(&["deleted", "kept", "replaced"]).await;
+        sites.source.allow_journals();
+        for server in [&sites.source, &sites.mirror] {
+            server.disk.set_fault(Fault::KilledAt(Work::so_far().operations + step));
+        }
+        if change_and_mirror(&sites).await {
+            return assert!(step > 100, "the kills have hit too few steps");
+        }
+        for server in [&mut sites.source, &mut sites.mirror] {
+            server.disk.set_fault(Fault::None);
+            server.restart();
+        }
+
+        assert!(change_and_mirror(&sites).await, "step {step}");
+
+        for server in [&sites.source, &sites.mirror] {
+            assert_eq!(objects(server), ["kept", "replaced"], "step {step}");
+            assert_eq!(server.disk.store.scrub(server.home(), None).await.unwrap(), None, "step {step}");
+            assert_eq!(server.get("replaced", ByteRange::ALL).await.unwrap(), object("replaced", 20).1, "step {step}");
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -81,11 +81,6 @@ fn install(server: &mut Server, released: &Path) {
     server.restart();
 }
 
-fn set_fault(server: &Server, fault: Fault) {
-    server.disk.faults.set(fault);
-    server.disk.mirror_faults.set(fault);
-}
-
 #[tokio::test(start_paused = true)]
 async fn conversion_keeps_files_and_past_with_a_kill_at_each_step() {
     let fleet = TempDir::new().unwrap();
@@ -103,9 +98,9 @@ async fn conversion_keeps_files_and_past_with_a_kill_at_each_step() {
         for step in 0..Work::since(before).operations {
             install(&mut server, &released);
             let files = inodes(&server);
-            set_fault(&server, Fault::KilledAt(Work::so_far().operations + step));
+            server.disk.set_fault(Fault::KilledAt(Work::so_far().operations + step));
             let _killed = server.disk.store.convert_to_journal(&terms).await;
-            set_fault(&server, Fault::None);
+            server.disk.set_fault(Fault::None);
             server.restart();
 
             let context = format!("{copy} with a kill at step {step}");
