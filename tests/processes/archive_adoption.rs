@@ -23,8 +23,11 @@ use crate::support::{
 };
 
 impl Vault {
-    fn attach(&self, directory: &Path) {
+    /// The survey of the store point can reach the ledger before its status, and an adoption needs both.
+    async fn attach(&self, directory: &Path) {
         self.run(&format!("store-point attach attached --server store-1 --directory {}", directory.display()));
+        let is_online = async || self.run("store-point list --filter condition=online").contains("attached").then_some(());
+        until("the attached store point is online", is_online).await;
     }
 
     async fn add_object(&self, archive: u64, name: &str, objects: &mut Objects) {
@@ -109,7 +112,7 @@ async fn store_point_that_a_restore_has_lost_is_offered() {
     assert!(vault.until_alert("unknown_store_points").await.ends_with(&directory.display().to_string()));
     until("the server is online", async || vault.run("server list --filter condition=online").contains("store-1").then_some(()))
         .await;
-    vault.attach(&directory);
+    vault.attach(&directory).await;
     vault.until_unknown_copies(1).await;
     vault.run("archive adopt --all");
     vault.assert_has("laptop-1", &objects).await;
@@ -129,7 +132,7 @@ async fn disk_is_attached_to_a_new_cluster() {
     lost.kill_all();
 
     let vault = Vault::new(Fleet::single_node().await, 1, 1).await;
-    vault.attach(&directory);
+    vault.attach(&directory).await;
     vault.until_unknown_copies(1).await;
     assert!(vault.run("archive adopt --all --dry-run").contains("a new epoch starts"));
     vault.run("archive adopt --all");
@@ -157,7 +160,7 @@ async fn device_with_the_name_of_another_is_adopted_only_on_request() {
     lost.kill_all();
     let vault = Vault::new(Fleet::single_node().await, 1, 1).await;
     back_up_ann(&vault);
-    vault.attach(&directories[&1]);
+    vault.attach(&directories[&1]).await;
     vault.until_unknown_copies(1).await;
     let refusal = |command: &str| {
         let output = vault.fleet.run_command(command.split(' '));
@@ -187,7 +190,7 @@ async fn abandoned_archive_comes_back_with_its_disk() {
     assert!(vault.until_alert("backups_lost").await.ends_with("the backups of laptop-1"));
     vault.add_object(create_archive(&vault.client, 1).await.id, "after-the-loss", &mut objects).await;
 
-    vault.attach(&unplugged);
+    vault.attach(&unplugged).await;
     vault.assert_has("laptop-1", &objects).await;
 }
 
