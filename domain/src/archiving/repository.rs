@@ -72,7 +72,7 @@ pub use reports::ClientReport;
 pub(crate) use reports::record_client_report;
 #[doc(hidden)]
 pub use restore_points::{
-    KeptPoint, KeptPoints, LatePoints, RESTORE_POINTS_MAX, RestorePoint, RestorePoints, RestorePolicy, points_shortened_by,
+    KeptPoint, KeptPoints, LatePoint, RESTORE_POINTS_MAX, RestorePoint, RestorePoints, RestorePolicy, points_shortened_by,
     restorable_points,
 };
 pub(crate) use restore_points::{record_restore_points, remaining_points, set_restore_policy};

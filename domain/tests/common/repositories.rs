@@ -180,6 +180,7 @@ pub(super) fn terms() -> Terms {
         loss: None,
         correction: None,
         expiry: Default::default(),
+        late_points: Vec::new(),
     }
 }
 

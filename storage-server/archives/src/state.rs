@@ -212,7 +212,7 @@ impl State {
 
     pub(crate) fn expiry(&self, terms: &Terms) -> Expiry {
         let mut points = self.restore_points();
-        points.retain(|point| terms.expiry.keeps(*point));
+        points.retain(|point| terms.keeps(*point));
         Expiry { horizon: terms.trash_horizon, points }
     }
 

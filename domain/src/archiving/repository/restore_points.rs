@@ -24,7 +24,7 @@ use crate::{
     time::Timestamp,
 };
 
-use super::{Event, OBJECTS_MAX, Repository, Safeguards, alerts, correction, deletion, emit, find, lock, terms};
+use super::{Event, ExpiryRules, OBJECTS_MAX, Repository, Safeguards, alerts, correction, deletion, emit, find, lock, terms};
 
 const WEEK_MS: u64 = 7 * DAY_MS;
 /// The longest month, so that no point ends before its calendar date.
@@ -71,13 +71,13 @@ pub struct KeptPoint {
     pub reported_late: Option<Timestamp>,
 }
 
-/// The times of the oldest and the newest point that was [reported late](KeptPoint::reported_late), and whose period is not over.
-/// Such points follow each other, so the terms need no list.
+/// A point that was [reported late](KeptPoint::reported_late), as the terms name it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct LatePoints {
-    pub oldest: Timestamp,
-    pub newest: Timestamp,
+pub struct LatePoint {
+    /// See [`RestorePoint::at`].
+    pub at: Timestamp,
+    pub reported: Timestamp,
 }
 
 /// The restore points of one copy.
@@ -98,6 +98,9 @@ pub struct RestorePoints {
     pub kept: KeptPoints,
     /// The last time at which the leader has found points whose period was over.
     pub due_at: Timestamp,
+    /// The newest point that the ledger had at `due_at`.
+    #[serde(default)]
+    pub last_known_point: Timestamp,
     /// Whether the home has yet to report which of those it has ended.
     pub are_ending: bool,
 }
@@ -183,8 +186,12 @@ impl KeptPoints {
 }
 
 impl RestorePoints {
-    pub(super) const NONE: Self =
-        Self { kept: KeptPoints { points: Vec::new(), bytes: 0 }, due_at: Timestamp(0), are_ending: false };
+    pub(super) const NONE: Self = Self {
+        kept: KeptPoints { points: Vec::new(), bytes: 0 },
+        due_at: Timestamp(0),
+        last_known_point: Timestamp(0),
+        are_ending: false,
+    };
 
     pub(super) fn is_default(&self) -> bool {
         *self == Self::NONE
@@ -196,16 +203,20 @@ impl RestorePoints {
         self.are_ending = true;
         for kept in &mut self.kept.points {
             kept.reported_late = kept.reported_late.min(Some(at));
+            self.last_known_point = self.last_known_point.max(kept.point.at).min(at);
         }
     }
 
-    pub(super) fn late_points(&self, policy: RestorePolicy) -> Option<LatePoints> {
-        let late = self.kept.points.iter().filter(|kept| kept.reported_late.is_some() && kept.end(policy) > Some(self.due_at));
-        let times = late.map(|kept| kept.point.at);
-        Some(LatePoints { oldest: times.clone().min()?, newest: times.max()? })
+    pub(super) fn late_points(&self) -> Vec<LatePoint> {
+        self.kept.points.iter().filter_map(|kept| Some(LatePoint { at: kept.point.at, reported: kept.reported_late? })).collect()
     }
 
-    /// The time in the terms. See [`ExpiryRules::points_due_at`](super::ExpiryRules::points_due_at).
+    /// What a home keeps that has taken all orders so far.
+    pub(super) const fn rules(&self, restore_policy: RestorePolicy) -> ExpiryRules {
+        ExpiryRules { restore_policy, points_due_at: self.due_at, last_known_point: self.last_known_point, new_expiry: None }
+    }
+
+    /// The time in the terms. See [`ExpiryRules::points_due_at`].
     pub(super) const fn ordered_end(&self) -> Timestamp {
         if self.are_ending { self.due_at } else { Timestamp(0) }
     }
@@ -263,14 +274,13 @@ pub(crate) fn record_restore_points(draft: &mut Draft<'_>, id: ArchiveId, terms:
     }
     let own = &repository.restore_points.kept;
     let partner = mirror::partner(state, archive).and_then(|partner| partner.repository.as_deref());
-    let policy = RestorePolicy::of(state, archive.destination);
-    // After a move, the home also reports the marks of points that have ended.
-    let has_ended = |point: RestorePoint| point.clock.is_none() && !policy.keeps(point, repository.restore_points.due_at);
+    let rules = repository.restore_points.rules(RestorePolicy::of(state, archive.destination));
     let mut kept = reported.clone();
     for KeptPoint { point, reported_late, .. } in &mut kept.points {
         *reported_late = match own.find(*point).or_else(|| partner?.restore_points.kept.find(*point)) {
             Some(known) => known.reported_late,
-            None => (now > point.at.plus_ms(LATE_MS) && !has_ended(*point)).then_some(now),
+            // After a move, the home also reports the marks of points that have ended.
+            None => (now > point.at.plus_ms(LATE_MS) && rules.keeps(*point)).then_some(now),
         };
     }
     if kept != *own {

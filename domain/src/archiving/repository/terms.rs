@@ -21,7 +21,7 @@ use crate::{
 };
 
 use super::{
-    Acceptance, Batch, Correction, Credential, DestinationSettings, Event, KeptPoints, LatePoints, Loss, Repository,
+    Acceptance, Batch, Correction, Credential, DestinationSettings, Event, KeptPoints, LatePoint, Loss, Repository,
     RestorePoint, RestorePolicy, Restriction, Rollback, correction, credentials, emit, find, loss, next_cursor,
     record_restore_points, restriction,
 };
@@ -66,6 +66,9 @@ pub struct Terms {
     pub correction: Option<Correction>,
     #[serde(default, skip_serializing_if = "ExpiryRules::is_default")]
     pub expiry: ExpiryRules,
+    /// Their periods count from their reports.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub late_points: Vec<LatePoint>,
 }
 
 /// What a home keeps although it lies before the horizon of the trash.
@@ -75,11 +78,11 @@ pub struct ExpiryRules {
     pub restore_policy: RestorePolicy,
     /// The restore points whose period was over at this time have ended. The ledger sends it once, and the home remembers it.
     pub points_due_at: Timestamp,
+    /// The newest point that the ledger had at that time. The period of a later one has not begun, however old its time is.
+    #[serde(default)]
+    pub last_known_point: Timestamp,
     /// Set if time alone has moved the horizon, and the home has not confirmed that.
     pub new_expiry: Option<NewExpiry>,
-    /// These stay although their period is over by their own times.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub late_points: Option<LatePoints>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -91,12 +94,16 @@ pub struct NewExpiry {
 }
 
 impl ExpiryRules {
-    pub const NONE: Self =
-        Self { restore_policy: RestorePolicy::NONE, points_due_at: Timestamp(0), new_expiry: None, late_points: None };
+    pub const NONE: Self = Self {
+        restore_policy: RestorePolicy::NONE,
+        points_due_at: Timestamp(0),
+        last_known_point: Timestamp(0),
+        new_expiry: None,
+    };
 
+    /// For a point that is not [late](Terms::late_points).
     pub fn keeps(self, point: RestorePoint) -> bool {
-        let is_late = self.late_points.is_some_and(|late| (late.oldest..=late.newest).contains(&point.at));
-        self.restore_policy.keeps(point, if is_late { point.at } else { self.points_due_at })
+        self.restore_policy.keeps(point, if point.at <= self.last_known_point { self.points_due_at } else { point.at })
     }
 
     fn is_default(&self) -> bool {
@@ -129,6 +136,13 @@ pub struct Receipt {
 }
 
 impl Terms {
+    /// Whether the period of a restore point lasts.
+    pub fn keeps(&self, point: RestorePoint) -> bool {
+        let late = self.late_points.iter().find(|late| late.at == point.at);
+        let start = late.map_or(point.at, |late| late.reported);
+        self.expiry.keeps(point) || self.expiry.restore_policy.keeps(RestorePoint { at: start, ..point }, self.expiry.points_due_at)
+    }
+
     /// The terms that a home accepts `now` by its own clock. The clocks of the authority can be ahead, so it lets nothing expire
     /// whose time has not passed by both. Its receipt tells the ledger.
     #[doc(hidden)]
@@ -177,12 +191,10 @@ impl Terms {
 
     fn of(state: &State, archive: &Archive, repository: &Repository) -> Self {
         let delay_ms = DestinationSettings::of(state, archive.destination).trash_ms();
-        let restore_policy = RestorePolicy::of(state, archive.destination);
         let expiry = ExpiryRules {
-            restore_policy,
             points_due_at: repository.restore_points.ordered_end(),
             new_expiry: repository.trash.confirmed_horizon.map(|former_horizon| NewExpiry { former_horizon, delay_ms }),
-            late_points: repository.restore_points.late_points(restore_policy),
+            ..repository.restore_points.rules(RestorePolicy::of(state, archive.destination))
         };
         Self {
             repository: repository.name,
@@ -205,6 +217,7 @@ impl Terms {
             loss: repository.loss,
             correction: None,
             expiry,
+            late_points: repository.restore_points.late_points(),
         }
     }
 }
@@ -220,6 +233,7 @@ pub(super) fn are_outdated(state: &State, archive: &Archive, repository: &Reposi
         let Terms { issued, fence, last_deletion, correction, .. } = *terms;
         let mut required = Terms { issued, fence, last_deletion, correction, ..Terms::of(state, archive, repository) };
         required.expiry = ExpiryRules { restore_policy: required.expiry.restore_policy, ..terms.expiry };
+        required.late_points.clone_from(&terms.late_points);
         issued.epoch == state.epoch() && *terms == required
     };
     can_have_terms(archive) && !repository.terms.as_ref().is_some_and(is_current)

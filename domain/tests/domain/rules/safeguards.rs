@@ -97,7 +97,7 @@ impl Vault {
         let pending = repository::find(self.fleet.state(), id).filter(|(_, repository)| repository.awaits_receipt);
         let Some(terms) = pending.and_then(|(_, repository)| repository.terms.clone()) else { return };
         let terms = terms.by_own_clock(self.time);
-        if !terms.expiry.keeps(self.point) {
+        if !terms.keeps(self.point) {
             self.ended.push(id);
         }
         let receipt = Receipt {
@@ -235,8 +235,36 @@ fn late_point_keeps_no_other_one() {
 
     vault.fleet.lead();
 
-    let expiry = vault.fleet.repository(ARCHIVE).terms.as_ref().expect("terms").expiry;
-    assert_eq!([vault.point, other].map(|point| expiry.keeps(point)), [true, false]);
+    let terms = vault.fleet.repository(ARCHIVE).terms.as_ref().expect("terms");
+    assert_eq!([vault.point, other].map(|point| terms.keeps(point)), [true, false]);
+}
+
+#[test]
+fn authority_that_is_ahead_does_not_end_a_late_point() {
+    let mut vault = Vault::new();
+    vault.point.at = Timestamp(vault.time.0 - 100 * DAY_MS);
+    vault.report_point(ARCHIVE);
+    vault.pass_days(100);
+
+    vault.jump_days(400);
+
+    assert!(vault.has_point(ARCHIVE));
+}
+
+#[test]
+fn point_from_a_clock_that_is_behind_by_its_whole_period_lasts() {
+    let mut vault = Vault::new();
+    vault.pass_days(400);
+    vault.ended.clear();
+    vault.point.at = vault.point.at.plus_ms(DAY_MS);
+    let terms = vault.fleet.repository(ARCHIVE).terms.as_ref().expect("terms");
+    assert!(terms.keeps(vault.point), "the home ends it before its first report");
+    vault.report_point(ARCHIVE);
+
+    vault.pass_days(185);
+    assert!(vault.has_point(ARCHIVE));
+    vault.pass_days(2);
+    assert!(!vault.has_point(ARCHIVE));
 }
 
 #[test]

@@ -291,7 +291,13 @@ impl Fleet {
             acceptance: archive.acceptance,
             loss: None,
             correction: self.correction.filter(|_| side == Side::Home),
-            expiry: ExpiryRules { restore_policy, points_due_at: self.points_due_at, ..ExpiryRules::NONE },
+            expiry: ExpiryRules {
+                restore_policy,
+                points_due_at: self.points_due_at,
+                last_known_point: self.points_due_at,
+                new_expiry: None,
+            },
+            late_points: Vec::new(),
         }
     }
 

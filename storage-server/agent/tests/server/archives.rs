@@ -390,6 +390,7 @@ async fn ticket_cannot_change_a_repository() {
         loss: None,
         correction: None,
         expiry: Default::default(),
+        late_points: Vec::new(),
         lost: Vec::new(),
     };
     server.publish(|tasks| tasks.terms = [(ArchiveId(1), terms)].into()).await;

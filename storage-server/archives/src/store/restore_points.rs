@@ -27,7 +27,7 @@ impl LockedCopy<'_> {
         let Some(at) = newest.filter(|_| can_mark) else { return Ok(()) };
         let existing = self.state.restore_points();
         let Some(point) = RestorePoint::of_snapshot(at, now, &existing) else { return Ok(()) };
-        let unwanted = existing.into_iter().rev().filter(|point| !terms.expiry.keeps(*point));
+        let unwanted = existing.into_iter().rev().filter(|point| !terms.keeps(*point));
         let mut edits = Vec::from_iter(unwanted.skip(UNWANTED_MAX).map(|point| Edit::fact(Fact::PointEnded(point.at))));
         // A deletion within the same millisecond would change the point.
         edits.extend([Edit::fact(Fact::Point(point)), Edit::Note(Change::Latest(at.plus_ms(1))), Edit::Advance]);

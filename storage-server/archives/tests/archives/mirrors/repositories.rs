@@ -74,6 +74,7 @@ fn terms(home: Location, access: Access) -> Terms {
         loss: None,
         correction: None,
         expiry: Default::default(),
+        late_points: Vec::new(),
         lost: Vec::new(),
     }
 }

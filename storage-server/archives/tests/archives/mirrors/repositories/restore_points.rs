@@ -19,7 +19,7 @@ const DAY: Duration = Duration::from_millis(DAY_MS);
 async fn expire(server: &Server, location: Location, restore_policy: RestorePolicy) -> Terms {
     let now = server.clock.now();
     let access = if location == HOME { Access::Backup } else { Access::Restore };
-    let expiry = ExpiryRules { restore_policy, points_due_at: now, ..ExpiryRules::NONE };
+    let expiry = ExpiryRules { restore_policy, points_due_at: now, last_known_point: now, new_expiry: None };
     let today = Terms { trash_horizon: Timestamp(now.0 - 30 * DAY_MS), expiry, ..terms(location, access) };
     server.terms.store(today.clone()).await.unwrap();
     server.disk.store.expire_trash(&today).await.unwrap();
