@@ -1,6 +1,6 @@
 //! A mirror follows its source, and is valid at every moment.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, fs, time::Duration};
 
 use bursar_testing::{Dice, scaled};
 use bursar_wire::{alerts::AlertCondition, archives::TicketAccess, mirrors::MirrorState, moves::MoveStage};
@@ -77,6 +77,23 @@ async fn copying_needs_no_authority() {
     until("the source accepts a put", async || put(&mut backup, "third", 1_000).await.ok()).await;
     until_copied("a change after the restart is copied").await;
     assert_eq!(Vec::from_iter(object_files(&copies[1])), ["object.1.1", "object.first", "object.second", "object.third"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mirror_without_its_directory_and_journals_is_copied_again() {
+    let (mut laptop, [_, mirror]) = Laptop::mirrored(1).await;
+    laptop.shell.output_of("bursar credential add laptop --mirror --access restore --out offsite");
+    let server = laptop.vault.offsite_server();
+    server.kill();
+    fs::remove_dir_all(&mirror).expect("the mirror exists");
+    fs::remove_dir_all(server.dir.join("inventories")).expect("its duplicate exists");
+
+    server.start();
+
+    until("the directory is back", async || mirror.exists().then_some(())).await;
+    laptop.vault.until_mirrored(1).await;
+    laptop.restic("offsite", "restore latest --target restored");
+    laptop.shell.output_of("diff -r files restored/files");
 }
 
 #[tokio::test(flavor = "multi_thread")]

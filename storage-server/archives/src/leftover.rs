@@ -10,16 +10,15 @@ use bursar_domain::{
 };
 use bursar_macros::boxed;
 use bursar_net::Folder;
-use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Listing, ObjectInfo};
+use bursar_protocol::ArchiveRefusal;
 
 use crate::{
     ArchiveStore, ClientError, Source,
-    channel::malformed,
-    copy::{Piece, SourceClient},
+    copy::SourceClient,
     layout::{if_found, incoming_name},
-    replacement::replacements,
-    state::{Entry, Head, State},
-    store::{Arrival, Author, CopyListing, Limits, SectionReader},
+    legacy,
+    state::Head,
+    store::{Limits, SectionReader},
     sync::Replica,
 };
 
@@ -33,16 +32,6 @@ pub struct Pair {
 }
 
 impl ArchiveStore {
-    /// The listing also offers the damaged objects whose hash is known. If their read fails, the home records exactly what is lost.
-    pub(crate) async fn list_leftover(&self, copy: CopyId) -> Result<Listing, ArchiveRefusal> {
-        if self.is_complete(copy).await? {
-            let listing = self.list(copy).await?;
-            return self.in_copy(copy, |copy| Ok(with_known_hashes(listing, copy.state()))).await;
-        }
-        let Some(folder) = self.open_leftover(copy).await? else { return self.list_vanished(copy).await };
-        self.list_folder(folder).await
-    }
-
     pub(crate) async fn is_complete(&self, copy: CopyId) -> Result<bool, ArchiveRefusal> {
         self.locked(copy, |lock| lock.is_complete()).await
     }
@@ -58,18 +47,6 @@ impl ArchiveStore {
         })
         .await
     }
-}
-
-fn with_known_hashes(Listing { mut objects, unreadable }: Listing, state: &State) -> Listing {
-    let mut without_hash = Vec::new();
-    for name in unreadable {
-        match state.get(&name) {
-            Some(Entry { size, hash: Some(hash) }) => objects.push(ObjectInfo { name, size, hash }),
-            _ => without_hash.push(name),
-        }
-    }
-    objects.sort_by(|one, other| one.name.cmp(&other.name));
-    Listing { objects, unreadable: without_hash }
 }
 
 /// Succeeds if the home has no damage, and has just read each object of the leftover from its disk, unless the device has deleted it.
@@ -95,7 +72,7 @@ pub async fn read_back(pair: Pair, home: Source, leftover: &ArchiveStore) -> Res
 }
 
 /// Replaces the damaged and missing objects of the home that the leftover has intact, and returns their number. An object is
-/// accepted only with the hash that the home's inventory has for it, under whichever name the leftover has it.
+/// accepted only with the hash that the home's records have for it, under whichever name the leftover has it.
 #[boxed]
 pub async fn repair(pair: Pair, leftover: Source, home: &ArchiveStore) -> Result<u64, ClientError> {
     let mut leftover = SourceClient::of_pair(leftover, pair, pair.leftover);
@@ -110,49 +87,5 @@ pub async fn repair(pair: Pair, leftover: Source, home: &ArchiveStore) -> Result
         let replica = Replica::begin(home, copy, summary.format, limits).await;
         return Ok(replica.repair(&mut leftover.peer).await?.repaired.len() as u64);
     }
-    let available = CopyListing { intact: leftover.list_leftover().await?.objects, ..CopyListing::default() };
-    let own = home.prepare_repair(copy, available.intact.clone()).await?;
-    let mut repaired = 0;
-    for (index, arrival) in replacements(&own, &available, false).into_values().flatten() {
-        let Arrival::Repair(name) = arrival else { continue };
-        let object = available.intact[index].clone();
-        let stored = ObjectInfo { name, ..object };
-        match fetch(&mut leftover, object, (home, copy), stored, Author::Repair, limits).await {
-            Ok(()) => repaired += 1,
-            // The leftover has lost the object too, or the device has put or deleted it meanwhile.
-            Err(error)
-                if matches!(
-                    error.code(),
-                    Some(Code::ObjectDamaged | Code::ObjectNotFound | Code::HashMismatch | Code::ObjectExists)
-                ) => {}
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(repaired)
-}
-
-/// Copies an object of the leftover into the home, where it is `stored`.
-pub(crate) async fn fetch(
-    leftover: &mut SourceClient,
-    object: ObjectInfo,
-    (home, copy): (&ArchiveStore, CopyId),
-    stored: ObjectInfo,
-    author: Author,
-    limits: Limits,
-) -> Result<(), ClientError> {
-    let transfer = async {
-        let mut remaining = object.size;
-        let mut upload = home.begin_upload(copy, author, stored, limits).await?;
-        let mut download = leftover.read_leftover(object).await?;
-        while let Some(pieces) = download.next().await? {
-            let data: Vec<_> = pieces.into_iter().filter_map(Piece::into_data).collect();
-            let bytes = data.iter().map(|bytes| bytes.len() as u64).sum();
-            remaining = remaining.checked_sub(bytes).ok_or_else(|| malformed("more data than requested"))?;
-            upload = home.write(upload, data).await?;
-        }
-        Ok(home.commit(upload).await?)
-    };
-    let result = transfer.await;
-    home.sweep().await;
-    result
+    legacy::leftover::repair(&mut leftover, home, copy, limits).await
 }

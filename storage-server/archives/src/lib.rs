@@ -11,19 +11,21 @@
 //! |---|---|
 //! | clients | `service`, `repository`, `client` |
 //! | schedulers | `scrub`, `mirror::scheduler` |
-//! | procedures with two copies | `copy`, `mirror`, `leftover`, `merge`, `replacement` |
+//! | procedures with two copies | `copy`, `mirror`, `leftover`, `merge` |
 //! | from one journal to another | `sync` |
 //! | one copy, under its lock | `store`: first `locked`, then `commit`, `collector`, `comparison` and `audit` |
-//! | files | `layout`, `shards`, `object`, `record`, `journal`, `inventory`, `record_file` |
+//! | files | `layout`, `shards`, `object`, `record`, `journal`, `record_file` |
 //! | what a copy must hold | `state` |
+//!
+//! Skip `legacy` and `store::legacy`: they serve only the feature levels before the journal.
 
 mod channel;
 mod client;
 mod copy;
-mod inventory;
 mod journal;
 mod layout;
 mod leftover;
+mod legacy;
 mod merge;
 mod mirror;
 mod object;
@@ -32,7 +34,6 @@ mod pacer;
 mod points;
 mod record;
 mod record_file;
-mod replacement;
 mod repository;
 mod scrub;
 mod service;

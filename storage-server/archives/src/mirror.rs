@@ -3,18 +3,11 @@
 //! All transfers are *pulls*: a server compares the other copy with its own, and reads what it needs.
 //!
 //! ```text
-//! scheduler ──> round ──┬── with a journal: journals ──> sync
-//!                       └── without: listing ──> plan ──> pull
+//! scheduler ──> round ──> journals ──> sync
 //! ```
-//!
-//! Without a journal, a mirror deletes an object only if the source has it in its trash, or has recorded its removal. Any other
-//! object that only the mirror has was lost at the source, which takes it back.
 
-mod download;
 mod journals;
 mod partner;
-mod plan;
-mod pull;
 mod round;
 mod scheduler;
 mod serving;
@@ -29,6 +22,7 @@ use bursar_domain::{
     archive::{CopyId, ObjectSummary},
     destination::DailyWindow,
     mirror::{Link, Pairing, Report, Role},
+    repository::Terms,
     server::Addresses,
 };
 use bursar_macros::boxed;
@@ -39,20 +33,20 @@ use tracing::warn;
 
 use crate::{
     ArchiveStore, ClientError, HostedStorePoint, RepositoryHost, TermsFiles,
+    legacy::{self, mirror::Pull},
     own_files::{Issued, OwnFiles},
     pacer::Pacer,
     repository::STALE_AFTER_MS,
     state::Stored,
-    store::{CopyListing, LockedCopy, StoreError},
+    store::{LockedCopy, StoreError},
     sync::{Peer, Subject, Transport},
 };
 use journals::Journals;
-use partner::Partner;
-use pull::Pull;
+pub(crate) use partner::Partner;
 
-/// Concurrent passes into the mirrors of one server. Each holds the listings of two copies.
+/// Concurrent passes into the mirrors of one server. Each can hold the listings of two copies.
 const PASSES_MAX: usize = 16;
-/// Comparisons need the same listings, and must not wait for long passes.
+/// Comparisons without a journal need the same listings, and must not wait for long passes.
 const COMPARISONS_MAX: usize = 4;
 
 /// The links of the sources and mirrors on this server.
@@ -127,7 +121,7 @@ pub struct Repaired {
 }
 
 impl Repaired {
-    fn of(names: &[ObjectName], is_stuck: bool) -> Self {
+    pub(crate) fn of(names: &[ObjectName], is_stuck: bool) -> Self {
         Self {
             objects: names.first().map(|first| ObjectSummary { count: names.len() as u64, first: first.to_string() }),
             is_stuck,
@@ -137,11 +131,11 @@ impl Repaired {
 
 /// A copy on this server, with the link that is in force for it.
 #[derive(Clone)]
-struct Linked {
-    mirrors: Mirrors,
-    link: Arc<Link>,
-    pairing: Pairing,
-    hosted: HostedStorePoint,
+pub(crate) struct Linked {
+    pub(crate) mirrors: Mirrors,
+    pub(crate) link: Arc<Link>,
+    pub(crate) pairing: Pairing,
+    pub(crate) hosted: HostedStorePoint,
 }
 
 impl Mirrors {
@@ -186,7 +180,7 @@ impl Mirrors {
         stored.map(drop).map_err(|error| Code::DiskError.because(format!("cannot store the link: {error}")))
     }
 
-    /// For a source: compares the two copies by their heads or their digests. An inventory records removals from now on.
+    /// For a source: compares the two copies by their heads or their digests.
     #[boxed]
     pub async fn compare(&self, copy: CopyId) -> Result<Comparison, ClientError> {
         let own = self.linked(copy).await?;
@@ -195,13 +189,7 @@ impl Mirrors {
         if let Some(journals) = Journals::find(&own, true).await? {
             return journals.compare(&own).await;
         }
-        let mut partner = Partner::connect(&own).await?;
-        own.store().record_removals(copy, true).await?;
-        let listing = own.listing().await?;
-        match partner.compare(MirrorOperation::Compare(plan::digest(&listing))).await? {
-            Comparison::Equal { .. } => own.acknowledge(Comparison::Equal { removals_until: listing.removals.until() }).await,
-            different => Ok(different),
-        }
+        legacy::mirror::compare(&own).await
     }
 
     /// For a source: has the mirror make a pass. Call [`compare`](Self::compare) once before.
@@ -213,7 +201,7 @@ impl Mirrors {
         if let Some(journals) = Journals::find(&own, false).await? {
             return journals.send(&own).await;
         }
-        own.acknowledge(Partner::connect(&own).await?.compare(MirrorOperation::Pull).await?).await
+        legacy::mirror::send(&own).await
     }
 
     /// For a source: adds the objects that only the mirror has. That also rebuilds a new home.
@@ -256,7 +244,7 @@ impl Mirrors {
         Partner::connect(&self.linked(copy).await?).await?.call(MirrorOperation::Announce).await
     }
 
-    fn now(&self) -> Timestamp {
+    pub(crate) fn now(&self) -> Timestamp {
         Timestamp(self.0.clock.now_unix_ms())
     }
 
@@ -277,12 +265,17 @@ impl Mirrors {
 }
 
 impl Linked {
-    fn copy(&self) -> CopyId {
+    pub(crate) fn copy(&self) -> CopyId {
         self.link.own.copy
     }
 
-    fn store(&self) -> &ArchiveStore {
+    pub(crate) fn store(&self) -> &ArchiveStore {
         &self.hosted.store
+    }
+
+    /// `None` unless the copy is a repository.
+    pub(crate) fn terms(&self) -> Option<Arc<Terms>> {
+        self.mirrors.0.terms.of_copy(self.copy())
     }
 
     fn peer(&self) -> Peer {
@@ -306,7 +299,7 @@ impl Linked {
 
     /// Each change repeats this with the lock of the copy. So none takes effect after a move or a promotion, however long it has
     /// waited.
-    fn check_may_write(&self) -> Result<(), ArchiveRefusal> {
+    pub(crate) fn check_may_write(&self) -> Result<(), ArchiveRefusal> {
         let is_same_pair = |link: Arc<Link>| link.pairing.as_ref() == Some(&self.pairing);
         if !self.mirrors.link(self.copy()).is_some_and(is_same_pair) {
             return Err(Code::ServerBusy.because(format!("the link of {} has changed", self.copy())));
@@ -338,7 +331,7 @@ impl Linked {
     }
 
     /// Runs a job with the lock of the copy, if its link still allows changes.
-    async fn change<T: Send + 'static>(
+    pub(crate) async fn change<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut LockedCopy<'_>) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, ArchiveRefusal> {
@@ -349,25 +342,5 @@ impl Linked {
                 work(copy)
             })
             .await
-    }
-
-    async fn listing(&self) -> Result<CopyListing, ArchiveRefusal> {
-        let own = self.clone();
-        self.store()
-            .in_copy(self.copy(), move |copy| {
-                // A repository is not valid until its rollback has ended.
-                if own.mirrors.0.terms.of_copy(own.copy()).is_some_and(|terms| terms.rollback.is_some()) {
-                    return Err(Code::ServerBusy.because("the repository is being rolled back").into());
-                }
-                Ok(copy.listing(own.pairing.is_repository)?)
-            })
-            .await
-    }
-
-    async fn acknowledge(&self, comparison: Comparison) -> Result<Comparison, ClientError> {
-        if let Comparison::Equal { removals_until: Some(version) } = comparison {
-            self.store().forget_removals(self.copy(), version).await?;
-        }
-        Ok(comparison)
     }
 }

@@ -281,6 +281,15 @@ impl ObjectWriter {
     }
 }
 
+/// `None` unless the file opens, and has the header of this object.
+pub(crate) fn open_if_unchanged(
+    folder: &dyn Folder,
+    object: &ObjectInfo,
+    open: fn(&dyn Folder, &ObjectName) -> io::Result<ObjectReader>,
+) -> Option<ObjectReader> {
+    open(folder, &object.name).ok().filter(|reader| reader.info == *object)
+}
+
 #[cfg(test)]
 mod tests {
     use bursar_net::{DiskVolumes, Volumes};

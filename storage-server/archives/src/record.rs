@@ -1,4 +1,4 @@
-//! The lines of a [journal](crate::journal) and of an [inventory](crate::inventory). Each begins with its own checksum.
+//! The lines of a [journal](crate::journal) and of an [inventory](crate::legacy::inventory). Each begins with its own checksum.
 
 use bursar_domain::{Hash, Timestamp, repository::RestorePoint};
 

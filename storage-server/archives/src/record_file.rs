@@ -7,8 +7,9 @@ use std::io;
 use bursar_net::{Folder, OpenFile};
 
 use crate::{
-    CHUNK_BYTES, inventory, journal,
+    CHUNK_BYTES, journal,
     layout::{INVENTORY, JOURNAL, JOURNAL_MARKER, OBJECT_JOURNAL, REPLACEMENT, if_found, sync_copy},
+    legacy::inventory,
     object::is_damage,
     state::{Change, Format, State},
 };

@@ -1,4 +1,4 @@
-//! What a copy must hold. It is the fold of the changes in its [journal](crate::journal) or its [inventory](crate::inventory), and
+//! What a copy must hold. It is the fold of the changes in its [journal](crate::journal) or its [inventory](crate::legacy::inventory), and
 //! accesses no disk.
 //!
 //! The state is the only table of objects in memory. Whether the files match it is a separate question, whose answer is the
@@ -10,6 +10,7 @@
 
 mod catalogue;
 mod expiry;
+mod format;
 mod history;
 mod periods;
 mod stored;
@@ -23,10 +24,11 @@ use bursar_domain::{
     repository::{self, RestorePoint, Terms},
 };
 use bursar_protocol::{OBJECTS_MAX, ObjectInfo, ObjectKind, ObjectName};
-use serde::{Deserialize, Serialize};
 
 pub(crate) use catalogue::{Catalogue, MassDeletions, Object};
 pub(crate) use expiry::Expiry;
+pub(crate) use format::Format;
+use format::Rules;
 pub(crate) use history::{Changed, Fact, Head, History, Position, Rollback};
 pub(crate) use periods::Periods;
 pub(crate) use stored::Stored;
@@ -39,17 +41,6 @@ const RECENT_MIN: usize = 1_000;
 const OBJECTS_PER_RECENT: usize = 16;
 /// A copy remembers the removals of all objects that it can hold, and up to so many more.
 const SPARE_REMOVALS_MAX: usize = 25_000;
-
-/// The format of an archive, which says what the names of its objects mean.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum Format {
-    /// A name has a key and a time, and never gets other contents.
-    #[default]
-    Restic,
-    /// The device chooses the names, and can use one again. There is no trash.
-    Objects,
-}
 
 #[derive(Default, PartialEq, Eq)]
 pub(crate) struct State {
@@ -137,13 +128,6 @@ impl Entry {
     }
 }
 
-impl Format {
-    /// `None` if the object does not belong into the catalogue.
-    fn in_catalogue(self, name: &ObjectName) -> Option<Stored> {
-        Stored::parse(name).filter(|stored| self == Self::Restic && *stored != Stored::MERGE_MARKER)
-    }
-}
-
 impl State {
     pub(crate) fn of<'o>(objects: impl Iterator<Item = &'o ObjectInfo>) -> Self {
         let mut state = Self { version: 1, ..Self::default() };
@@ -172,6 +156,10 @@ impl State {
         self.has_journal().then_some(self.format)
     }
 
+    pub(crate) fn rules(&self) -> Rules {
+        Rules::of(self.format())
+    }
+
     pub(crate) fn has_restic_journal(&self) -> bool {
         self.format() == Some(Format::Restic)
     }
@@ -188,7 +176,12 @@ impl State {
 
     /// Whether a file with this header is that of a deleted object. A disk in an older state brings such files back.
     pub(crate) fn is_deleted(&self, name: &ObjectName, found: Entry) -> bool {
-        self.has_object_journal() && self.get(name).is_none() && self.has_removed(name, found)
+        self.rules().keeps_removals && self.get(name).is_none() && self.has_removed(name, found)
+    }
+
+    /// See [`lost_records`]. A merge can have added an object with that name.
+    pub(crate) fn has_lost_records(&self) -> bool {
+        self.get(&lost_records()).is_some_and(|entry| entry.hash.is_none())
     }
 
     pub(crate) fn head(&self) -> Head {
@@ -268,6 +261,18 @@ impl State {
             Format::Restic => self.join_twins(),
             Format::Objects => self.removals.get_or_insert_default().values_mut().for_each(|number| *number = 0),
         }
+    }
+
+    /// The files as objects of another format, with an empty history. `None` unless the state has a journal of another format.
+    pub(crate) fn files_as(&self, format: Format) -> Option<Self> {
+        self.format().filter(|own| *own != format)?;
+        let is_lock = |name: &ObjectName| self.format == Format::Restic && Stored::parse(name).is_some_and(Stored::is_lock);
+        let mut state = Self::default();
+        for (name, entry) in self.objects().filter(|(name, _)| !self.is_spare(name) && !is_lock(name)) {
+            state.set(&name, Some(entry));
+        }
+        state.start_history(format);
+        Some(state)
     }
 
     fn change_format(&mut self, format: Format) {
@@ -360,9 +365,9 @@ impl State {
         self.others.iter().map(|(name, entry)| (name, *entry))
     }
 
-    /// How many objects clients may store. Only a repository with a journal has shards.
+    /// How many objects clients may store.
     pub(crate) fn objects_max(&self) -> u64 {
-        if self.has_restic_journal() { repository::OBJECTS_MAX } else { OBJECTS_MAX }
+        if self.rules().has_shards { repository::OBJECTS_MAX } else { OBJECTS_MAX }
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -436,6 +441,9 @@ impl State {
     fn record_removal(&mut self, removal: Hash, number: u64) {
         let Some(removals) = &mut self.removals else { return };
         removals.insert(removal, number);
+        if let Some(history) = self.history.as_mut().filter(|_| self.format == Format::Objects) {
+            history.note_change(Changed::Removal(removal));
+        }
         if removals.len() > OBJECTS_MAX as usize + SPARE_REMOVALS_MAX {
             let mut by_age = Vec::from_iter(removals.iter().map(|(removal, number)| (*number, *removal)));
             by_age.sort_unstable();

@@ -400,7 +400,7 @@ impl Replica<'_> {
             self.commit(&mut baseline, begin).await?;
         }
         if !damaged.is_empty() {
-            self.commit(&mut baseline, move |copy| Ok(copy.remove(damaged).map(|()| Vec::new())?)).await?;
+            self.commit(&mut baseline, move |copy| Ok(copy.remove_damaged(damaged).map(|()| Vec::new())?)).await?;
         }
         for stage in std::mem::take(&mut plan.additions) {
             plan.damaged_at_peer.extend(self.add(peer, &mut baseline, stage).await?);

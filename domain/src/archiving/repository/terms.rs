@@ -21,9 +21,9 @@ use crate::{
 };
 
 use super::{
-    Acceptance, Batch, Correction, Credential, DestinationSettings, Event, KeptPoints, LatePoint, Loss, Repository,
-    RestorePoint, RestorePolicy, Restriction, Rollback, correction, credentials, emit, find, loss, next_cursor,
-    record_restore_points, restriction,
+    Acceptance, Batch, Correction, Credential, DestinationSettings, Event, KeptPoints, LatePoint, Loss, Repository, RestorePoint,
+    RestorePolicy, Restriction, Rollback, correction, credentials, emit, find, loss, next_cursor, record_restore_points,
+    restriction,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -140,7 +140,8 @@ impl Terms {
     pub fn keeps(&self, point: RestorePoint) -> bool {
         let late = self.late_points.iter().find(|late| late.at == point.at);
         let start = late.map_or(point.at, |late| late.reported);
-        self.expiry.keeps(point) || self.expiry.restore_policy.keeps(RestorePoint { at: start, ..point }, self.expiry.points_due_at)
+        self.expiry.keeps(point)
+            || self.expiry.restore_policy.keeps(RestorePoint { at: start, ..point }, self.expiry.points_due_at)
     }
 
     /// The terms that a home accepts `now` by its own clock. The clocks of the authority can be ahead, so it lets nothing expire

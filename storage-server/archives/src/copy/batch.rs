@@ -100,7 +100,7 @@ impl Batch {
     }
 
     /// Returns the objects that are durable now.
-    pub(super) fn commit(self, lock: &CopyLock, root: &dyn Folder) -> io::Result<(Vec<ObjectInfo>, Reservation)> {
+    pub(crate) fn commit(self, lock: &CopyLock, root: &dyn Folder) -> io::Result<(Vec<ObjectInfo>, Reservation)> {
         self.sync_and_rename().inspect_err(|_| discard(lock, root))?;
         Ok((self.parts.complete.into_iter().map(|(object, _)| object).collect(), self.reservation))
     }
@@ -141,7 +141,7 @@ impl Parts {
 }
 
 /// After a failed sync, an incoming copy can look complete although the disk does not have it. It must not be resumed.
-pub(super) fn discard(lock: &CopyLock, root: &dyn Folder) {
+pub(crate) fn discard(lock: &CopyLock, root: &dyn Folder) {
     let copy = lock.id;
     // The rename must stay even if syncs keep failing. If a step fails, the move still ends with the first error.
     let _ = layout::remove_deleted(root, copy);

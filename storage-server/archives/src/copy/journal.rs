@@ -10,9 +10,8 @@ use bursar_protocol::ArchiveRefusal;
 use super::{Copied, CopyError, OnDamage, Settling, SourceClient, inconsistent};
 use crate::{
     ArchiveStore,
-    layout::PART,
     state::Format,
-    store::{Limits, measure},
+    store::Limits,
     sync::{Mode, PeerRole, Replica, SyncError},
 };
 
@@ -39,7 +38,7 @@ pub(super) async fn copy(
     let mut replica =
         Replica { store: target.incoming(copy), progress: &progress, ..Replica::begin(target, copy, format, limits).await };
     replica.store.compare_files(copy).await?;
-    let resumed_bytes = count_files(&replica).await?;
+    let resumed_bytes = replica.count_incoming_files().await?;
     let mut settling = Settling::begin();
     loop {
         let pass = replica.prepare(&mut source.peer, Mode::Replace, false).await?.expect("a replacement cannot diverge");
@@ -80,17 +79,6 @@ pub(super) async fn copied(target: &ArchiveStore, copy: CopyId) -> Result<Option
             Ok(state.has_journal().then_some(Copied { digest, size: state.size() }))
         })
         .await
-}
-
-/// Counts what earlier attempts have copied, and returns the bytes of its parts.
-async fn count_files(replica: &Replica<'_>) -> Result<u64, ArchiveRefusal> {
-    let room = replica.room.clone();
-    let resumed_bytes = replica.store.in_copy(replica.copy, move |copy| {
-        let resumed_bytes = measure(&*copy.folder, PART)?;
-        room.account(|accounts| accounts.set_incoming(copy.id, Some(copy.state().size().bytes + resumed_bytes)));
-        Ok(resumed_bytes)
-    });
-    resumed_bytes.await.inspect(|_| (replica.progress)())
 }
 
 /// A move that cannot fit fails before it has filled the disk.

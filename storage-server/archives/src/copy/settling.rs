@@ -17,21 +17,21 @@ const SEALED_DURATION_MAX: Duration = Duration::from_secs(60);
 /// The rate of a short pass is mostly latency, so a rest of this size is always small enough.
 const SETTLED_BYTES_MIN: u64 = 256 << 10;
 
-pub(super) struct Settling {
+pub(crate) struct Settling {
     /// A rest up to this size is small enough.
-    pub(super) settled_bytes: u64,
+    pub(crate) settled_bytes: u64,
     last_pass_bytes: u64,
     setbacks: u32,
     pass_began: Instant,
 }
 
 impl Settling {
-    pub(super) fn begin() -> Self {
+    pub(crate) fn begin() -> Self {
         Self { settled_bytes: 0, last_pass_bytes: u64::MAX, setbacks: 0, pass_began: Instant::now() }
     }
 
     /// A device that keeps writing faster than the move copies makes it fail, and does not fail itself.
-    pub(super) fn end_pass(&mut self, copied: u64) -> Result<(), CopyError> {
+    pub(crate) fn end_pass(&mut self, copied: u64) -> Result<(), CopyError> {
         if copied > self.last_pass_bytes - self.last_pass_bytes / 10 {
             self.setbacks += 1;
         }

@@ -53,21 +53,21 @@ impl SourceClient {
         Self { peer: Peer::new(reach, route.from.copy, subject, route.rate_bytes_per_second), id, route }
     }
 
-    pub(super) async fn list(&mut self) -> Result<Listing, ClientError> {
+    pub(crate) async fn list(&mut self) -> Result<Listing, ClientError> {
         match self.call(CopyOperation::List).await? {
             Connection::Local(store) => Ok(store.list(self.route.from.copy).await?),
             Connection::Remote(channel) => self.receive_listing(channel).await,
         }
     }
 
-    pub(super) async fn list_damaged(&mut self) -> Result<Listing, ClientError> {
+    pub(crate) async fn list_damaged(&mut self) -> Result<Listing, ClientError> {
         match self.call(CopyOperation::ListDamaged).await? {
             Connection::Local(store) => Ok(store.list_damaged(self.route.from.copy).await?),
             Connection::Remote(channel) => self.receive_listing(channel).await,
         }
     }
 
-    pub(super) async fn list_removals(&mut self) -> Result<Removals, ClientError> {
+    pub(crate) async fn list_removals(&mut self) -> Result<Removals, ClientError> {
         match self.call(CopyOperation::ListRemovals).await? {
             Connection::Local(store) => Ok(store.removals(self.route.from.copy).await?),
             Connection::Remote(mut channel) => {
@@ -90,7 +90,7 @@ impl SourceClient {
         Ok(listing)
     }
 
-    pub(super) async fn seal(&mut self) -> Result<(), ClientError> {
+    pub(crate) async fn seal(&mut self) -> Result<(), ClientError> {
         match self.call(CopyOperation::Seal).await? {
             Connection::Local(store) => Ok(store.seal(self.route.from.copy, self.route.to.copy.generation).await?),
             Connection::Remote(channel) => self.receive_done(channel).await,
@@ -119,7 +119,7 @@ impl SourceClient {
     }
 
     /// The source records the damage that this finds.
-    pub(super) async fn verify(&mut self, name: &ObjectName) -> Result<ObjectInfo, ClientError> {
+    pub(crate) async fn verify(&mut self, name: &ObjectName) -> Result<ObjectInfo, ClientError> {
         match self.call(CopyOperation::Verify(name.clone())).await? {
             Connection::Local(store) => Ok(store.verify(self.route.from.copy, name).await?),
             Connection::Remote(mut channel) => {
@@ -129,7 +129,7 @@ impl SourceClient {
         }
     }
 
-    pub(super) async fn read(&mut self, wanted: Vec<(ObjectInfo, u64)>) -> Result<Download<'_>, ClientError> {
+    pub(crate) async fn read(&mut self, wanted: Vec<(ObjectInfo, u64)>) -> Result<Download<'_>, ClientError> {
         Ok(match self.call(CopyOperation::Read(wanted.clone())).await? {
             Connection::Local(store) => Download::Local(Box::new(Outgoing::new(store, &self.route, wanted))),
             Connection::Remote(channel) => self.download(channel),

@@ -4,15 +4,15 @@
 use std::sync::Arc;
 
 use bursar_domain::{Timestamp, mirror::Role};
-use bursar_protocol::Comparison;
-use tracing::info;
+use bursar_protocol::{ArchiveRefusalCode as Code, Comparison};
+use tracing::{info, warn};
 
 use super::Linked;
 use crate::{
     ClientError,
     state::{Format, Head},
-    store::Limits,
-    sync::{Mode, Outcome, Peer, PeerRole, Replica, Retention, Summary},
+    store::{CopyLock, Filling, Limits},
+    sync::{Mode, Outcome, Peer, PeerRole, Replica, Retention, Summary, SyncError},
 };
 
 const EQUAL: Comparison = Comparison::Equal { removals_until: None };
@@ -75,8 +75,12 @@ impl Journals {
 impl Linked {
     /// A pass of the mirror.
     pub(super) async fn follow(&self) -> Result<Comparison, ClientError> {
-        let replica = self.replica().await;
-        match replica.sync(&mut self.peer(), Mode::Follow).await? {
+        let mut outcome = self.replica().await.sync(&mut self.peer(), Mode::Follow).await;
+        if matches!(&outcome, Err(SyncError::Own(refusal)) if refusal.code == Code::ArchiveNotHere) {
+            self.refill().await?;
+            outcome = self.replica().await.sync(&mut self.peer(), Mode::Follow).await;
+        }
+        match outcome? {
             Outcome::Done => Ok(EQUAL),
             Outcome::Deferred => Ok(Comparison::DeletionsDeferred),
             Outcome::Diverged => {
@@ -85,6 +89,30 @@ impl Linked {
                 Ok(Comparison::SourceLacksObjects)
             }
         }
+    }
+
+    /// Gives a mirror a new directory. Unless the duplicate of its journal names what is lost, the copy stays missing until it is
+    /// complete. A home must not do that, because only an operator can accept the loss of what its mirror lacks.
+    async fn refill(&self) -> Result<(), ClientError> {
+        let store = self.store();
+        let copy = self.copy();
+        store.prepare_merge(copy).await?;
+        let replica = self.replica().await;
+        let guard = Arc::clone(&replica.guard);
+        let begin = move |lock: &mut CopyLock| {
+            guard()?;
+            lock.begin_incoming()
+        };
+        if store.locked(copy, begin).await? == Filling::Complete {
+            return Ok(());
+        }
+        warn!(%copy, "a mirror has lost its directory and its journals, copying it again");
+        let replica = Replica { store: store.incoming(copy), ..replica };
+        replica.count_incoming_files().await?;
+        replica.sync(&mut self.peer(), Mode::Follow).await?;
+        store.complete_incoming(copy, replica.store).await?;
+        store.note_usage(copy);
+        Ok(())
     }
 
     pub(super) async fn replica(&self) -> Replica<'static> {
@@ -101,7 +129,7 @@ impl Linked {
     }
 
     fn retention(&self) -> Retention {
-        let terms = self.mirrors.0.terms.of_copy(self.copy());
+        let terms = self.terms();
         Retention {
             horizon: terms.as_ref().map_or(Timestamp(0), |terms| terms.trash_horizon),
             rules: terms.as_ref().map(|terms| terms.expiry),

@@ -8,11 +8,12 @@ use bursar_protocol::{
 };
 use tokio::time::sleep_until;
 
-use super::{Linked, Mirrors, Pull, plan};
+use super::{Linked, Mirrors};
 use crate::{
     ClientError,
     channel::{Channel, Request, Sender, malformed},
     copy::{Outgoing, Piece},
+    legacy::{self, mirror::Pull},
     pacer::Pacer,
     service::End,
     store::{CopyListing, lock},
@@ -91,7 +92,12 @@ impl Mirrors {
             }
             operation => {
                 let served = Served { store: own.store().clone(), copy: to, subject };
-                let data = sender.during(served.respond(operation)).await??;
+                let may_refill = own.pairing.role == Role::Mirror && matches!(operation, Operation::Compare { .. });
+                let data = match sender.during(served.respond(operation)).await? {
+                    // The source then asks for a pass.
+                    Err(refusal) if refusal.code == Code::ArchiveNotHere && may_refill => Served::without_journal(),
+                    data => data?,
+                };
                 sender.send_data(data.into()).await?;
             }
         }
@@ -122,7 +128,7 @@ impl Mirrors {
 
     /// Each trash has its own delay, so two copies with different digests can be in sync. Only a plan can tell.
     async fn is_caught_up(&self, own: Linked, digest: Hash) -> Result<bool, ArchiveRefusal> {
-        if plan::digest(&own.listing().await?) == digest {
+        if legacy::mirror::digest(&own.listing().await?) == digest {
             return Ok(true);
         }
         if !own.pairing.is_repository {

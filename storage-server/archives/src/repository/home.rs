@@ -17,6 +17,7 @@ use bursar_domain::{
     archive::{AccessSummary, CopyId, ObjectSummary},
     repository::{Access, ClientReport, Credential, Restriction, Terms},
 };
+use bursar_net::Folder;
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectKey, RepositoryOperation, RepositoryRequest};
 
 use super::{
@@ -113,14 +114,22 @@ impl Gate {
         &self,
         work: impl FnOnce(&Self, &mut LockedCopy<'_>, Pass) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, ArchiveRefusal> {
+        self.enter_then(work, |_, value| value).await
+    }
+
+    /// See [`ArchiveStore::in_copy_then`].
+    async fn enter_then<T, U: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Self, &mut LockedCopy<'_>, Pass) -> Result<T, StoreError> + Send + 'static,
+        unlocked: impl FnOnce(&dyn Folder, T) -> U + Send + 'static,
+    ) -> Result<U, ArchiveRefusal> {
         let gate = self.clone();
         self.store().note_client();
-        self.store()
-            .in_copy(self.copy, move |copy| {
-                let pass = gate.check(copy)?;
-                work(&gate, copy, pass)
-            })
-            .await
+        let work = move |copy: &mut LockedCopy<'_>| {
+            let pass = gate.check(copy)?;
+            work(&gate, copy, pass)
+        };
+        self.store().in_copy_then(self.copy, work, unlocked).await
     }
 
     fn check(&self, copy: &LockedCopy<'_>) -> Result<Pass, ArchiveRefusal> {

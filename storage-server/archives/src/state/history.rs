@@ -15,7 +15,7 @@ use std::{
 };
 
 use bursar_domain::{
-    Timestamp,
+    Hash, Timestamp,
     repository::{JournalHead, RestorePoint},
 };
 use bursar_protocol::ObjectName;
@@ -100,8 +100,9 @@ enum Recent {
 pub(crate) enum Changed {
     /// In a repository.
     Upload(Stored),
-    /// In the format `objects`.
+    /// In the format `objects`, like the next one.
     Object(ObjectName),
+    Removal(Hash),
 }
 
 /// What is recent depends on the last checkpoint.

@@ -137,6 +137,17 @@ impl Accounts {
         self.copies.insert(copy, account);
     }
 
+    /// For a copy that was incoming. If it replaces a missing one, that damage ends.
+    pub(super) fn complete(&mut self, copy: CopyId, account: Account) {
+        let was_missing = self.missing.contains_key(&copy);
+        self.remove(copy);
+        if was_missing {
+            self.changed_damage.insert(copy, account.damage());
+            self.changed_sizes.insert(copy, account.size);
+        }
+        self.add(copy, account);
+    }
+
     pub(super) fn change(&mut self, copy: CopyId, change: impl FnOnce(&mut Account)) {
         let Some(account) = self.copies.get_mut(&copy) else { return };
         let (size, damage) = (account.size, account.damage());
@@ -167,10 +178,15 @@ impl Accounts {
     }
 
     /// The directory of a copy was expected, but does not exist. The ledger ignores the report unless the copy is the home.
-    pub(super) fn lose(&mut self, copy: CopyId, has_duplicate: bool) {
-        self.remove(copy);
+    /// Returns whether that is new.
+    pub(super) fn lose(&mut self, copy: CopyId, has_duplicate: bool) -> bool {
+        let is_new = !self.missing.contains_key(&copy);
+        if is_new {
+            self.remove(copy);
+        }
         self.missing.insert(copy, has_duplicate);
         self.changed_damage.insert(copy, Some(Damage::Missing));
+        is_new
     }
 
     pub(crate) fn incoming(&self, copy: CopyId) -> Option<u64> {

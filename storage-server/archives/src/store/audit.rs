@@ -75,11 +75,7 @@ impl LockedCopy<'_> {
             // A new journal without the files of that shard would let them expire.
             return Err(io::Error::other("the journal has lost records, and a subdirectory cannot be listed"));
         }
-        let Differences { mut unknown, mut vanished } = differences;
-        // Otherwise the journal may have lost the record of a later put.
-        if state.has_object_journal() && are_complete {
-            unknown = remove_deleted_files(folder, state, unknown)?;
-        }
+        let Differences { unknown, mut vanished } = differences;
         if sections.has_unlisted {
             vanished.retain(|name| !read_entry(folder, name).is_ok_and(|found| found == state.get(name)));
         }
@@ -91,6 +87,11 @@ impl LockedCopy<'_> {
         }
 
         let mut changes = entries_from_headers(folder, state, &unknown, has_gaps)?;
+        // Otherwise the journal may have lost the record of a later put.
+        if are_complete {
+            let is_deleted = |change: &mut Change| matches!(change, Change::Put(name, found) if state.is_deleted(name, *found));
+            remove_deleted_files(folder, changes.extract_if(.., is_deleted).filter_map(|change| change.object().cloned()));
+        }
         let is_removed = |name: &&ObjectName| state.is_spare(name) || self.writer.unrecorded_deletions.contains(name);
         changes.extend(vanished.iter().filter(is_removed).cloned().map(Change::Delete));
         if state.head().position.is_some() && changes.iter().any(|change| needs_position(state, change)) {
@@ -139,8 +140,8 @@ impl LockedCopy<'_> {
         let tails = self.writer.tails;
         let is_recorded = self.is_state_current && self.state.has_journal() && tails.iter().any(Option::is_some);
         let from_memory = |tails| Records { state: None, suspects: Vec::new(), tails, has_gaps: false, are_complete: true };
-        // In the format `objects`, a file that is behind can name suspects.
-        let may_skip = self.state.has_restic_journal() || tails[0].is_some();
+        // Otherwise a file that is behind can name suspects.
+        let may_skip = self.state.rules().has_final_names || tails[0].is_some();
         if is_recorded && may_skip && inventories.are_intact(&self.state, tails) {
             return Ok(from_memory(tails.map(|tail| tail.filter(|tail| tail.is_compact(&self.state)))));
         }
@@ -150,9 +151,8 @@ impl LockedCopy<'_> {
             return Ok(from_memory([None; 2]));
         }
         let mut suspects = Vec::new();
-        // In a repository with a journal, a name never gets other contents.
         if let Some(outdated) = outdated
-            && !newest.has_restic_journal()
+            && !newest.rules().has_final_names
         {
             suspects.extend(newest.objects().filter(|(name, entry)| outdated.get(name) != Some(*entry)).map(|(name, _)| name));
         }

@@ -10,9 +10,8 @@ use tracing::{debug, info, warn};
 use super::{ArchiveStore, CopyLock, LockedCopy, StoreError, commit::Edit};
 use crate::{
     layout::{self, Deletion, LOST, OBJECT, UPLOAD, file_name, if_found, incoming_name, sync_copy},
-    object::read_entry,
     shards::{FilePath, sync_shards},
-    state::{Change, Fact, State, Stored},
+    state::{Change, Fact, Stored},
 };
 
 /// The file of an upload, or of a removed object. `Drop` cannot wait for the disk, so it leaves the file to [`ArchiveStore::sweep`].
@@ -24,9 +23,11 @@ pub(super) struct Temporary {
 }
 
 impl Temporary {
-    /// If it fails, the file is left to the sweep.
-    pub(super) fn remove(mut self, folder: &dyn Folder) {
-        self.is_gone = if_found(folder.remove(&self.name)).is_ok();
+    /// A file that it cannot remove is left to the sweep.
+    pub(super) fn remove_all(files: Vec<Self>, folder: &dyn Folder) {
+        for mut file in files {
+            file.is_gone = if_found(folder.remove(&file.name)).is_ok();
+        }
     }
 
     /// The file has become an object.
@@ -93,29 +94,26 @@ impl CopyLock {
     }
 }
 
-/// Removes those of the files that the journal records as deleted by the device, and returns the others. A read-only disk keeps them,
-/// but they do not become objects again.
-pub(super) fn remove_deleted_files(folder: &dyn Folder, state: &State, files: Vec<ObjectName>) -> io::Result<Vec<ObjectName>> {
-    let mut others = Vec::new();
-    let mut removed = 0;
-    for name in files {
-        if !read_entry(folder, &name)?.is_some_and(|found| state.is_deleted(&name, found)) {
-            others.push(name);
-        } else if folder.remove(&file_name(OBJECT, &name)).is_ok() {
-            removed += 1;
-        }
-    }
+/// Removes the files of objects that the journal records as deleted by the device. They have no entries, so there is nothing to
+/// [commit](super::commit). A read-only disk keeps them.
+pub(super) fn remove_deleted_files(folder: &dyn Folder, names: impl Iterator<Item = ObjectName>) {
+    let removed = names.filter(|name| folder.remove(&file_name(OBJECT, name)).is_ok()).count();
     if removed > 0 {
         info!(files = removed, "removed the files of objects that their device has deleted");
         let _removed_again_if_they_return = sync_copy(folder);
     }
-    Ok(others)
 }
 
 impl LockedCopy<'_> {
     /// Removes objects for good, as far as they exist.
     pub(crate) fn remove(&mut self, names: Vec<ObjectName>) -> io::Result<()> {
         self.commit(names.into_iter().map(Edit::Remove).collect())
+    }
+
+    /// Removes damaged objects that another copy has deleted. No removal can name one without a hash, so its file is kept as lost.
+    pub(crate) fn remove_damaged(&mut self, names: Vec<ObjectName>) -> io::Result<()> {
+        self.keep_as_lost(&Vec::from_iter(names.iter().filter(|name| self.lacks_hash(name)).cloned()))?;
+        self.remove(names)
     }
 
     /// Carries out the deletion of a device in the format `objects`.

@@ -8,7 +8,7 @@
 //! file would be damage. Only a removal on two full disks risks that. The journal of a repository syncs each record. Other copies leave
 //! those of new objects to the next writeback, or until another copy asks for the head.
 
-use std::io;
+use std::{io, mem};
 
 use bursar_net::Folder;
 use bursar_protocol::{ObjectInfo, ObjectName};
@@ -124,14 +124,14 @@ impl LockedCopy<'_> {
         let written = if only_removes { self.write_removals(&steps) } else { self.write(&steps) };
         written.inspect_err(|_| self.is_state_current = false)?;
         self.publish(&steps);
-        for temporary in steps.garbage {
-            temporary.remove(&*self.folder);
-        }
-        // If it fails, the next change retries.
-        if self.must_rewrite_inventory()
-            && let Err(error) = self.audit()
-        {
-            warn!(copy = %self.id, %error, "cannot rewrite an inventory");
+        self.garbage.append(&mut steps.garbage);
+        if self.must_rewrite_inventory() {
+            // The new file can need their room.
+            Temporary::remove_all(mem::take(&mut self.garbage), &*self.folder);
+            // If it fails, the next change retries.
+            if let Err(error) = self.audit() {
+                warn!(copy = %self.id, %error, "cannot rewrite an inventory");
+            }
         }
         Ok(())
     }
@@ -165,7 +165,7 @@ impl LockedCopy<'_> {
     fn plan_install(&self, NewFile { file, object, periods }: NewFile, purpose: Purpose, steps: &mut Steps) -> io::Result<()> {
         let entry = Entry::from(&object);
         let former = self.state.get(&object.name);
-        let to = if self.state.has_restic_journal() && (self.is_large() || former.is_some()) {
+        let to = if self.state.rules().has_shards && (self.is_large() || former.is_some()) {
             FilePath::prepare(&*self.folder, &object.name, self.is_large())?
         } else {
             FilePath::of_object(&object.name)
@@ -223,7 +223,10 @@ impl LockedCopy<'_> {
 
     fn write(&mut self, steps: &Steps) -> io::Result<()> {
         let is_new_lock = |change: &Change| matches!(change, Change::Put(name, _) if self.state.get(name).is_none());
-        if self.state.has_restic_journal() && steps.ahead.is_empty() && matches!(&steps.behind[..], [only] if is_new_lock(only)) {
+        if self.state.rules().syncs_each_record
+            && steps.ahead.is_empty()
+            && matches!(&steps.behind[..], [only] if is_new_lock(only))
+        {
             return self.write_lock(steps);
         }
         self.record(&steps.ahead, Durability::Immediate)?;

@@ -14,7 +14,7 @@ use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectKey};
 use tracing::info;
 
 use super::{ArchiveStore, Edit, LockedCopy, StoreError, inventories::Writer};
-use crate::state::{Change, Fact, Format, Head, History, Object, Periods, Position, Rollback, State, Stored, lost_records};
+use crate::state::{Change, Fact, Format, Head, History, Object, Periods, Position, Rollback, State, Stored};
 
 impl ArchiveStore {
     /// `None` if the copy has no journal.
@@ -30,43 +30,35 @@ impl ArchiveStore {
     /// Gives a repository a journal, unless it has one. No program from before feature level 7 may open the copy afterwards.
     #[doc(hidden)]
     pub async fn convert_to_journal(&self, terms: &Terms) -> Result<(), ArchiveRefusal> {
-        let Terms { fence, trash_horizon, .. } = *terms;
-        self.in_copy(terms.home.copy, move |copy| {
-            // Only the ledger knows the format for certain, so its terms also replace a journal of the other one.
-            if !copy.state.has_restic_journal() {
-                // The target of the move may have verified its copy by the inventory.
-                copy.check_seal(fence)?;
-                copy.convert(Format::Restic, trash_horizon)?;
-            }
-            Ok(())
-        })
-        .await
+        self.give_journal(terms.home.copy, terms.fence, Format::Restic, terms.trash_horizon).await
     }
 
-    /// Like [`convert_to_journal`](Self::convert_to_journal), for the format `objects`.
+    /// Like [`convert_to_journal`](Self::convert_to_journal), for the format `objects`. Each write calls it, so it avoids the lock.
     pub(crate) async fn convert_objects(&self, copy: CopyId, fence: Generation) -> Result<(), ArchiveRefusal> {
         if self.account(|accounts| accounts.get(copy).is_some_and(|account| account.has_journal)) {
             return Ok(());
         }
+        self.give_journal(copy, fence, Format::Objects, Timestamp(0)).await
+    }
+
+    async fn give_journal(
+        &self,
+        copy: CopyId,
+        fence: Generation,
+        format: Format,
+        horizon: Timestamp,
+    ) -> Result<(), ArchiveRefusal> {
         self.in_copy(copy, move |copy| {
-            if !copy.state.has_journal() {
+            // Only the ledger knows the format for certain, so its terms also replace a journal of the other one.
+            if copy.state.format() != Some(format) && !copy.state.has_restic_journal() {
+                // The target of the move may have verified its copy by the inventory.
                 copy.check_seal(fence)?;
-                copy.convert(Format::Objects, Timestamp(0))?;
+                copy.convert(format, horizon)?;
             }
             Ok(())
         })
         .await
     }
-}
-
-/// A device can have got an archive of the other format in a history that a restore of the authority has lost.
-pub(crate) fn check_same_format(state: &State, format: Format) -> Result<(), ArchiveRefusal> {
-    if state.format().is_some_and(|own| own != format) {
-        let detail = "one copy is a restic repository, and the other has the format objects. Save the copy that is not the home, then \
-                      remove its directory";
-        return Err(Code::ObjectExists.because(detail));
-    }
-    Ok(())
 }
 
 impl Writer {
@@ -109,7 +101,11 @@ impl LockedCopy<'_> {
         if !self.state.has_journal() {
             return Ok(self.convert(format, horizon)?);
         }
-        check_same_format(&self.state, format)?;
+        if self.state.format() != Some(format) {
+            return Err(Code::ObjectExists
+                .because("one copy is a restic repository, and the other has the format objects")
+                .into());
+        }
         Ok(self.make_journal_durable()?)
     }
 
@@ -129,7 +125,7 @@ impl LockedCopy<'_> {
 
     /// What the ledger may expect of the copy from now on. A journal that has lost records is reported as damage instead.
     pub(crate) fn durable_head(&self) -> Option<JournalHead> {
-        let is_durable = !self.writer.has_unsaved_findings && self.state.get(&lost_records()).is_none();
+        let is_durable = !self.writer.has_unsaved_findings && !self.state.has_lost_records();
         self.state.history().filter(|_| is_durable)?.reported_head()
     }
 

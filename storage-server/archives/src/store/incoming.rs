@@ -1,4 +1,4 @@
-//! The copy that a move is filling. If it has a journal, it is changed like a complete one.
+//! The copy that a move is filling, or a mirror that has lost its directory. If it has a journal, it is changed like a complete one.
 
 use std::{io, sync::Arc};
 
@@ -12,6 +12,12 @@ use crate::{
     record_file::RecordFile,
     state::Format,
 };
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Filling {
+    Incoming,
+    Complete,
+}
 
 /// The objects that an incoming copy has. A large one has too many files to open each.
 pub(super) fn size_of(folder: &dyn Folder) -> io::Result<Size> {
@@ -59,8 +65,7 @@ impl ArchiveStore {
             let is_renamed = Inventories::of(&lock.store, copy, None).rename_duplicate_from(&incoming_name(copy)).is_ok();
             *duplicate = duplicate.filter(|_| is_renamed).map(|tail| tail.renamed());
             let _evicted_states = lock.store.account(|accounts| {
-                accounts.remove(copy);
-                accounts.add(copy, account);
+                accounts.complete(copy, account);
                 state.map(|state| accounts.states.put(copy, state))
             });
             Ok(())
@@ -70,6 +75,19 @@ impl ArchiveStore {
 }
 
 impl CopyLock {
+    /// Durably creates the directory of the incoming copy, unless that or the complete one exists.
+    pub(crate) fn begin_incoming(&self) -> Result<Filling, StoreError> {
+        let root = self.store.root()?;
+        if if_found(root.open(&self.id.to_string()))?.is_some() {
+            // A killed process may have left the rename unsynced.
+            root.sync()?;
+            return Ok(Filling::Complete);
+        }
+        layout::create_durably(&*root, &incoming_name(self.id))?;
+        bursar_net::point!("archive.copy.started");
+        Ok(Filling::Incoming)
+    }
+
     pub(crate) fn rename_incoming(&self) -> Result<(), StoreError> {
         let root = self.store.root()?;
         let incoming = incoming_name(self.id);

@@ -15,7 +15,7 @@ use super::{Account, ArchiveStore, LockedCopy, StoreError};
 use crate::{
     CHUNK_BYTES,
     layout::{DAMAGED, file_name, if_found, sync_copy},
-    object::{FILE_MISSING, ObjectReader, damage, is_damage},
+    object::{FILE_MISSING, ObjectReader, damage, is_damage, open_if_unchanged},
     pacer::{BLOCK_BYTES, Pacer},
     state::{Entry, Stored},
 };
@@ -226,6 +226,15 @@ impl ArchiveStore {
         name: &ObjectName,
         open: fn(&dyn Folder, &ObjectName) -> io::Result<ObjectReader>,
     ) -> Result<(io::Result<ObjectReader>, u64), ArchiveRefusal> {
+        let wanted = name.clone();
+        let look_up = move |copy: &mut LockedCopy<'_>| Ok((copy.intact_object(wanted), copy.replacements()));
+        let open_intact = move |folder: &dyn Folder, (object, replacements): (Option<ObjectInfo>, u64)| {
+            Some((Ok(open_if_unchanged(folder, &object?, open)?), replacements))
+        };
+        if let Some(opened) = self.in_copy_then(copy, look_up, open_intact).await? {
+            return Ok(opened);
+        }
+        // Only the holder of the lock can tell damage from a change.
         let name = name.clone();
         self.in_copy(copy, move |copy| Ok((copy.open_checked(&name, open)?, copy.replacements()))).await
     }
@@ -293,6 +302,12 @@ impl LockedCopy<'_> {
 
     pub(crate) fn damaged_names(&self) -> BTreeSet<ObjectName> {
         self.store.damaged_names(self.id)
+    }
+
+    /// `None` if the object is absent, or known to be damaged.
+    pub(crate) fn intact_object(&self, name: ObjectName) -> Option<ObjectInfo> {
+        let Entry { size, hash } = self.state.get(&name).filter(|_| !self.is_damaged(&name))?;
+        Some(ObjectInfo { name, size, hash: hash? })
     }
 
     pub(crate) fn damaged_entries(&self) -> BTreeMap<ObjectName, Entry> {

@@ -225,8 +225,7 @@ impl CopyLock {
         let tails = Inventories::of(&self.store, self.id, None).catch_up(&state, [Some(own), None]);
         let writer = Writer { tails, ..Writer::default() };
         let _evicted_states = self.store.account(|accounts| {
-            accounts.remove(self.id);
-            accounts.add(self.id, Account { size: state.size(), is_audited: true, writer, ..Account::default() });
+            accounts.complete(self.id, Account { size: state.size(), is_audited: true, writer, ..Account::default() });
             accounts.states.put(self.id, state)
         });
     }
@@ -238,7 +237,7 @@ impl LockedCopy<'_> {
         if changes.is_empty() {
             return self.rewrite_outdated_journal();
         }
-        if self.state.has_restic_journal() {
+        if self.state.rules().syncs_each_record {
             durability = Durability::Immediate;
         }
         self.writer.has_unsynced_batches = durability == Durability::Eventual;
@@ -313,7 +312,7 @@ impl LockedCopy<'_> {
     /// Whether a file has fallen behind, or is mostly outdated.
     pub(super) fn must_rewrite_inventory(&self) -> bool {
         let [own, duplicate] = self.writer.tails;
-        let removals = self.state.removals.as_ref().filter(|_| self.state.has_object_journal());
+        let removals = self.state.removals.as_ref().filter(|_| self.state.rules().keeps_removals);
         let lines = (self.state.len() + removals.map_or(0, BTreeMap::len)) as u64;
         let is_behind = own.is_none() || (duplicate.is_none() && self.store.0.open_duplicates.is_some());
         let changes_max = if is_behind { lines / OBJECTS_PER_CATCH_UP } else { compaction_threshold(lines) };

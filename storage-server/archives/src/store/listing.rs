@@ -12,7 +12,7 @@ use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Listing, Objec
 
 use super::{ArchiveStore, LockedCopy};
 use crate::{
-    copy::{Manifest, OnDamage},
+    copy::OnDamage,
     layout::{OBJECT, object_names},
     object::{self, read_entry},
     state::{Entry, Format, Stored},
@@ -72,35 +72,6 @@ impl ArchiveStore {
         self.in_copy(copy, move |copy| Ok(if copy.state.has_journal() { copy.current_name(name) } else { name })).await
     }
 
-    /// The inner error is a damaged object that is not carried.
-    pub(crate) async fn manifest(
-        &self,
-        copy: CopyId,
-        on_damage: OnDamage,
-    ) -> Result<Result<Manifest, ObjectName>, ArchiveRefusal> {
-        let mut listing = self.list(copy).await?;
-        let mut has_repaired = false;
-        for name in &listing.unreadable {
-            // This records the damage, which keeps the other copy of the move from being deleted.
-            has_repaired |= self.verify(copy, name).await.is_ok();
-        }
-        if has_repaired {
-            listing = self.list(copy).await?;
-        }
-        let carries_damage = on_damage == OnDamage::Carry && !listing.unreadable.is_empty();
-        Ok(Manifest::of(listing, if carries_damage { self.list_damaged(copy).await? } else { Listing::default() }))
-    }
-
-    /// An object is listed as unreadable if its file has vanished, or is that of another object.
-    pub(crate) async fn list(&self, copy: CopyId) -> Result<Listing, ArchiveRefusal> {
-        let found = self.list_folder(self.folder_of(copy).await?).await?;
-        self.in_copy(copy, move |copy| {
-            copy.check_has_no_journal()?;
-            Ok(copy.check_listing(found)?)
-        })
-        .await
-    }
-
     /// Objects that are put or deleted meanwhile may or may not be listed.
     pub(crate) async fn list_folder(&self, folder: Box<dyn Folder>) -> Result<Listing, ArchiveRefusal> {
         let (mut names, mut folder) = self.run(|_| Ok((object_names(&*folder, OBJECT)?.into_iter(), folder))).await?;
@@ -154,7 +125,7 @@ impl LockedCopy<'_> {
         listing
     }
 
-    fn check_listing(&mut self, Listing { mut objects, unreadable }: Listing) -> io::Result<Listing> {
+    pub(super) fn check_listing(&mut self, Listing { mut objects, unreadable }: Listing) -> io::Result<Listing> {
         self.compare_files()?;
         objects.retain(|object| !self.is_stray(&object.name) && !self.state.is_deleted(&object.name, Entry::from(object)));
         let differs = |object: &&ObjectInfo| self.state.get(&object.name).is_some_and(|entry| entry != Entry::from(*object));

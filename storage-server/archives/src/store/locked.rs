@@ -2,10 +2,13 @@
 //!
 //! A job owns the lock, not the future that waits for the job. So a later job never overlaps with that of a dropped future. All
 //! methods of [`CopyLock`] and [`LockedCopy`] block.
+//!
+//! The lock orders the records and the names of files. Objects are written and synced before it, and are opened, read and freed after it.
 
 use std::{
     collections::BTreeMap,
     io, mem,
+    rc::Rc,
     sync::{Arc, Mutex, Weak},
 };
 
@@ -17,7 +20,12 @@ use tokio::{
     time::timeout,
 };
 
-use super::{Account, ArchiveStore, JOB_TIMEOUT, StoreError, inventories::Inventories, inventories::Writer, lock, stalled};
+use super::{
+    Account, ArchiveStore, JOB_TIMEOUT, StoreError,
+    collector::Temporary,
+    inventories::{Inventories, Writer},
+    lock, stalled,
+};
 use crate::{
     layout::{self, if_found},
     object::stored_bytes,
@@ -50,12 +58,14 @@ pub(crate) struct CopyLock {
 pub(crate) struct LockedCopy<'l> {
     pub(crate) store: &'l ArchiveStore,
     pub(crate) id: CopyId,
-    pub(crate) folder: Box<dyn Folder>,
+    pub(crate) folder: Rc<dyn Folder>,
     pub(crate) session: Session,
     pub(super) state: State,
     pub(super) writer: Writer,
     /// After a change has failed halfway, the state can differ from the disks. The next job then begins with an audit.
     pub(super) is_state_current: bool,
+    /// The files of removed objects. Freeing their blocks takes long.
+    pub(super) garbage: Vec<Temporary>,
 }
 
 impl ArchiveStore {
@@ -65,8 +75,13 @@ impl ArchiveStore {
         copy: CopyId,
         work: impl FnOnce(&mut CopyLock) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, ArchiveRefusal> {
+        let mut lock = self.lock_copy(copy).await?;
+        self.run(move |_| work(&mut lock)).await
+    }
+
+    async fn lock_copy(&self, copy: CopyId) -> Result<CopyLock, ArchiveRefusal> {
         let guard = timeout(JOB_TIMEOUT, self.0.locks.of(copy).lock_owned()).await.map_err(|_| stalled())?;
-        self.run(move |store| work(&mut CopyLock { store: store.clone(), id: copy, _guard: guard })).await
+        Ok(CopyLock { store: self.clone(), id: copy, _guard: guard })
     }
 
     /// Runs a job with the lock and the state of a complete copy.
@@ -75,7 +90,28 @@ impl ArchiveStore {
         copy: CopyId,
         work: impl FnOnce(&mut LockedCopy<'_>) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, ArchiveRefusal> {
-        self.locked(copy, move |lock| work(&mut lock.open()?)).await
+        self.in_copy_then(copy, work, |_, value| value).await
+    }
+
+    /// Like [`in_copy`](Self::in_copy). The job then releases the lock, and passes the directory and the result to `unlocked`.
+    pub(crate) async fn in_copy_then<T, U: Send + 'static>(
+        &self,
+        copy: CopyId,
+        work: impl FnOnce(&mut LockedCopy<'_>) -> Result<T, StoreError> + Send + 'static,
+        unlocked: impl FnOnce(&dyn Folder, T) -> U + Send + 'static,
+    ) -> Result<U, ArchiveRefusal> {
+        let mut lock = self.lock_copy(copy).await?;
+        self.run(move |_| {
+            let mut copy = lock.open()?;
+            let result = work(&mut copy);
+            let folder = Rc::clone(&copy.folder);
+            let garbage = mem::take(&mut copy.garbage);
+            drop(copy);
+            drop(lock);
+            Temporary::remove_all(garbage, &*folder);
+            Ok(unlocked(&*folder, result?))
+        })
+        .await
     }
 
     /// The directory of a complete copy, for reads without its lock.
@@ -103,7 +139,10 @@ impl CopyLock {
 
     pub(super) fn note_missing(&self) {
         let has_duplicate = Inventories::of(&self.store, self.id, None).has_duplicate();
-        self.store.account(|accounts| accounts.lose(self.id, has_duplicate));
+        if self.store.account(|accounts| accounts.lose(self.id, has_duplicate)) && !has_duplicate {
+            // No repair can tell what it lacks, so the source of a mirror must send everything.
+            self.store.note_unchecked(self.id);
+        }
     }
 
     /// Durably creates the directory, unless it exists.
@@ -125,11 +164,12 @@ impl CopyLock {
         let mut copy = LockedCopy {
             store: &self.store,
             id: self.id,
-            folder,
+            folder: folder.into(),
             session: Session::default(),
             state: State::default(),
             writer: Writer::default(),
             is_state_current: false,
+            garbage: Vec::new(),
         };
         if !copy.borrow_from_store() {
             // A read-only disk can still be restored from.

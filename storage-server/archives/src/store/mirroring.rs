@@ -1,4 +1,4 @@
-//! What mirrors need from the store: a listing of a copy at one instant, its removals, and new objects in batches.
+//! What mirrors need from the store: which copies have changed, and new objects in batches.
 
 use std::{collections::BTreeSet, io};
 
@@ -12,26 +12,8 @@ use super::{
 };
 use crate::{
     layout::{PART, file_name},
-    state::{Change, Entry, State, Stored, removal},
+    state::Change,
 };
-
-/// The objects of a copy at one instant. Each list is sorted by name.
-#[derive(Debug, Default)]
-pub(crate) struct CopyListing {
-    pub(crate) intact: Vec<ObjectInfo>,
-    pub(crate) damaged: Vec<ObjectInfo>,
-    /// Damaged objects whose hash is unknown.
-    pub(crate) unreadable: Vec<ObjectName>,
-    pub(crate) removals: Removals,
-}
-
-#[derive(Debug, Default)]
-pub(crate) struct Removals {
-    /// See [`State::removals`].
-    pub(crate) objects: Option<BTreeSet<Hash>>,
-    /// That of the state.
-    pub(crate) version: u64,
-}
 
 /// What an object of the other copy becomes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,21 +45,6 @@ impl Arrival {
     }
 }
 
-impl Removals {
-    fn of(state: &State) -> Self {
-        Self { objects: state.removals.as_ref().map(|removals| removals.keys().copied().collect()), version: state.version }
-    }
-
-    pub(crate) fn contains(&self, object: &ObjectInfo) -> bool {
-        self.objects.as_ref().is_some_and(|objects| objects.contains(&removal(&object.name, object.hash)))
-    }
-
-    /// The version up to which they can be forgotten once the mirror has them. `None` if there are none.
-    pub(crate) fn until(&self) -> Option<u64> {
-        self.objects.as_ref().filter(|objects| !objects.is_empty()).map(|_| self.version)
-    }
-}
-
 impl ArchiveStore {
     pub(super) fn note_change(&self, copy: CopyId) {
         if self.account(|accounts| accounts.changed_copies.written.insert(copy)) {
@@ -105,22 +72,8 @@ impl ArchiveStore {
     /// Has a copy record its removals, or forget them. The journal of the format `objects` always has them.
     pub async fn record_removals(&self, copy: CopyId, is_on: bool) -> Result<(), ArchiveRefusal> {
         self.in_copy(copy, move |copy| {
-            if copy.state.removals.is_some() != is_on && !copy.state.has_object_journal() {
+            if copy.state.removals.is_some() != is_on && !copy.state.rules().keeps_removals {
                 copy.record(&[Change::RecordRemovals(is_on)], Durability::Immediate)?;
-            }
-            Ok(())
-        })
-        .await
-    }
-
-    pub(crate) async fn removals(&self, copy: CopyId) -> Result<Removals, ArchiveRefusal> {
-        self.in_copy(copy, |copy| Ok(Removals::of(&copy.state))).await
-    }
-
-    pub(crate) async fn forget_removals(&self, copy: CopyId, until: u64) -> Result<(), ArchiveRefusal> {
-        self.in_copy(copy, move |copy| {
-            if !copy.state.has_object_journal() {
-                copy.record(&[Change::Mirrored(until)], Durability::Eventual)?;
             }
             Ok(())
         })
@@ -129,23 +82,6 @@ impl ArchiveStore {
 }
 
 impl LockedCopy<'_> {
-    pub(crate) fn listing(&mut self, without_locks: bool) -> io::Result<CopyListing> {
-        self.compare_files()?;
-        let is_lock = |name: &ObjectName| Stored::parse(name).is_some_and(Stored::is_lock);
-        let mut objects: Vec<_> = self.state.objects().filter(|(name, _)| !(without_locks && is_lock(name))).collect();
-        objects.sort_by(|(one, _), (other, _)| one.cmp(other));
-        let damaged = self.damaged_names();
-        let mut listing = CopyListing { removals: Removals::of(&self.state), ..CopyListing::default() };
-        for (name, Entry { size, hash }) in objects {
-            match hash {
-                None => listing.unreadable.push(name),
-                Some(hash) if damaged.contains(&name) => listing.damaged.push(ObjectInfo { name, size, hash }),
-                Some(hash) => listing.intact.push(ObjectInfo { name, size, hash }),
-            }
-        }
-        Ok(listing)
-    }
-
     /// Durably turns complete and synced parts into objects, and returns their names. It skips those that are no longer needed.
     pub(crate) fn install_parts(&mut self, parts: Vec<(ObjectInfo, Arrival)>) -> io::Result<Vec<ObjectName>> {
         let mut edits = Vec::new();

@@ -1,16 +1,13 @@
-//! Decides which objects of another copy may replace damaged ones, and takes over the losses of that copy.
+//! Decides which objects of another copy may replace damaged ones, and how long reads wait for that.
 
 use std::{collections::BTreeSet, io, time::Duration};
 
-use bursar_domain::archive::{CopyId, Generation};
-use bursar_protocol::{ArchiveRefusal, Listing, ObjectInfo, ObjectName};
+use bursar_domain::archive::CopyId;
+use bursar_protocol::{ArchiveRefusal, ObjectInfo, ObjectName};
 use tokio::time::Instant;
 
-use super::{ArchiveStore, CopyListing, LockedCopy, commit::Edit, inventories::Found};
-use crate::{
-    object::read_entry,
-    state::{Entry, Stored},
-};
+use super::{ArchiveStore, LockedCopy, inventories::Found};
+use crate::{object::read_entry, state::Entry};
 
 /// How long the reads of a damaged object wait for a repair. A server holds a request a little longer.
 const REPAIR_WAIT: Duration = Duration::from_secs(100);
@@ -50,24 +47,6 @@ impl ArchiveStore {
         });
     }
 
-    /// Lists a copy for a repair with the `available` objects. If its directory is missing, and the duplicate of its inventory has
-    /// one of these objects, the directory is created again.
-    pub(crate) async fn prepare_repair(&self, copy: CopyId, available: Vec<ObjectInfo>) -> Result<CopyListing, ArchiveRefusal> {
-        self.locked(copy, move |lock| {
-            if !lock.is_complete()? {
-                let duplicated = lock.read_duplicate()?.newest;
-                if !available.iter().any(|object| duplicated.get(&object.name) == Some(Entry::from(object))) {
-                    return Ok(CopyListing::default());
-                }
-            }
-            lock.create()?;
-            let mut copy = lock.open()?;
-            copy.learn_hashes(&available)?;
-            Ok(copy.listing(false)?)
-        })
-        .await
-    }
-
     /// Creates a missing directory again, so that a merge can fill it. That needs the duplicate of its inventory, which names what is lost.
     pub(crate) async fn prepare_merge(&self, copy: CopyId) -> Result<(), ArchiveRefusal> {
         self.locked(copy, |lock| {
@@ -82,49 +61,16 @@ impl ArchiveStore {
         })
         .await
     }
-
-    /// The objects of a copy without a directory, as the duplicate of its inventory has them.
-    pub(crate) async fn list_vanished(&self, copy: CopyId) -> Result<Listing, ArchiveRefusal> {
-        let duplicated = self.locked(copy, |lock| Ok(lock.read_duplicate()?.newest)).await?;
-        let names: BTreeSet<_> = duplicated.objects().map(|(name, _)| name).collect();
-        Ok(Listing { objects: Vec::new(), unreadable: names.into_iter().collect() })
-    }
-
-    /// Adds objects to the inventory that a merged copy should have had. They are then damaged, until they are put or deleted.
-    pub(crate) async fn record_lost(
-        &self,
-        copy: CopyId,
-        fence: Generation,
-        mut lost: Vec<(ObjectName, Entry)>,
-    ) -> Result<(), ArchiveRefusal> {
-        if lost.is_empty() {
-            return Ok(());
-        }
-        self.in_copy(copy, move |copy| {
-            copy.check_seal(fence)?;
-            copy.compare_files()?;
-            lost.retain(|(name, _)| copy.state.get(name).is_none());
-            Ok(copy.commit(lost.into_iter().map(|(name, entry)| Edit::Expect(name, entry, None)).collect())?)
-        })
-        .await
-    }
 }
 
 impl LockedCopy<'_> {
-    /// A merge records an object without a hash if the leftover does not send it. In a repository, a name never gets other
-    /// contents, so a later listing can supply the hash.
-    fn learn_hashes(&mut self, available: &[ObjectInfo]) -> io::Result<()> {
-        let known = available.iter().filter(|object| self.lacks_hash(&object.name) && Stored::is_of_repository(&object.name));
-        self.commit(known.map(|object| Edit::Expect(object.name.clone(), Entry::from(object), None)).collect())
-    }
-
     /// A file with other contents may be their only copy. If it can be a newer version of the object, only a person replaces it.
     /// Otherwise the repair [keeps](Self::keep_as_lost) it.
     pub(super) fn may_repair(&self, object: &ObjectInfo) -> io::Result<bool> {
-        if !self.is_lacking(object) || self.state.has_restic_journal() {
+        if !self.is_lacking(object) || self.state.rules().has_final_names {
             return Ok(self.is_lacking(object));
         }
-        let is_older = |found| self.state.has_object_journal() && self.state.has_removed(&object.name, found);
+        let is_older = |found| self.state.rules().keeps_removals && self.state.has_removed(&object.name, found);
         let found = read_entry(&*self.folder, &object.name)?;
         Ok(found.is_none_or(|found| !found.contradicts(Entry::from(object)) || is_older(found)))
     }

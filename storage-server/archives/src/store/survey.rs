@@ -1,6 +1,6 @@
 //! What a store point holds, as its directories tell it without the ledger.
 //!
-//! The label of a copy names its device, in the format of an [inventory](crate::inventory):
+//! The label of a copy names its device, in the format of an [inventory](crate::legacy::inventory):
 //!
 //! ```text
 //! bursar label 1

@@ -25,23 +25,41 @@ use crate::{
     layout::{PART, file_name, if_found, object_names},
     object::Checksum,
     state::{Format, Stored},
-    store::{CopyLock, Edit, Limits, LockedCopy, NewFile, Reservation, StoreError},
+    store::{CopyLock, Edit, Limits, LockedCopy, NewFile, Reservation, StoreError, measure},
 };
 
 /// How often an object is requested that the peer has intact.
 const ATTEMPTS_MAX: usize = 3;
 
 /// Complete parts that wait for their sync.
-pub(super) struct WrittenParts {
+struct WrittenParts {
     parts: Parts,
+    /// Their room, until an account has them.
     reservation: Reservation,
 }
 
-/// The objects that are in complete and synced parts.
-pub(super) struct ReceivedParts {
-    pub(super) objects: Vec<ObjectInfo>,
-    /// Their room, until an account has them.
-    pub(super) reservation: Reservation,
+/// Turns complete and synced parts into objects, while the download continues.
+pub(super) trait Installer: Send {
+    fn install(
+        &mut self,
+        replica: &Replica<'_>,
+        arrived: Vec<ObjectInfo>,
+    ) -> impl Future<Output = Result<(), ArchiveRefusal>> + Send;
+}
+
+/// The new objects of a pass that have not arrived yet.
+struct Additions<'a> {
+    wanted: &'a mut BTreeMap<ObjectName, NewObject>,
+    baseline: &'a mut Baseline,
+}
+
+impl Installer for Additions<'_> {
+    async fn install(&mut self, replica: &Replica<'_>, arrived: Vec<ObjectInfo>) -> Result<(), ArchiveRefusal> {
+        replica.install(self.baseline, arrived.iter().filter_map(|object| self.wanted.remove(&object.name)).collect()).await?;
+        crate::points::objects_installed();
+        replica.store.note_usage(replica.copy);
+        Ok(())
+    }
 }
 
 /// In the format `objects`, a name can have other contents. A join replaces none: they are from a put since its plan.
@@ -115,21 +133,7 @@ impl Replica<'_> {
         let mut lost = Vec::new();
         for _ in 0..ATTEMPTS_MAX {
             let request = wanted.values().filter_map(NewObject::info).collect();
-            let (sender, written) = mpsc::channel(1);
-            let install = async {
-                // An error drops it, which ends the download.
-                let mut written = written;
-                while let Some(ReceivedParts { objects, reservation }) = self.sync_next(&mut written).await? {
-                    self.install(baseline, objects.iter().filter_map(|object| wanted.remove(&object.name)).collect()).await?;
-                    drop(reservation);
-                    crate::points::objects_installed();
-                    self.store.note_usage(self.copy);
-                }
-                Ok::<_, SyncError>(())
-            };
-            let (received, installed) = tokio::join!(biased; self.receive(peer, request, self.limits, sender), install);
-            installed.and(received)?;
-
+            self.receive(peer, request, self.limits, &mut Additions { wanted: &mut wanted, baseline }).await?;
             for (name, verdict) in peer.verify(wanted.keys().cloned().collect()).await? {
                 match verdict {
                     Verdict::Intact(hash) if wanted[&name].entry.hash == Some(hash) => {}
@@ -151,7 +155,6 @@ impl Replica<'_> {
         Err(ClientError::from(Code::HashMismatch.because(detail)).into())
     }
 
-    /// Turns complete and synced parts into objects.
     async fn install(&self, baseline: &mut Baseline, objects: Vec<NewObject>) -> Result<(), ArchiveRefusal> {
         let mode = baseline.mode;
         let conflict_names: BTreeSet<_> = objects.iter().filter_map(|object| object.conflict_name.clone()).collect();
@@ -171,9 +174,28 @@ impl Replica<'_> {
         self.store.find_damaged(self.copy, conflict_names).await.map(drop)
     }
 
-    /// Reads objects up to the first damaged one, and passes them on in batches, until `written` is closed. The peer leaves out those
-    /// that it does not have.
+    /// Reads objects up to the first damaged one. The peer leaves out the objects that it does not have.
     pub(super) async fn receive(
+        &self,
+        peer: &mut Peer,
+        objects: Vec<ObjectInfo>,
+        limits: Limits,
+        installer: &mut impl Installer,
+    ) -> Result<(), SyncError> {
+        let (sender, mut written) = mpsc::channel(1);
+        // An error drops `written`, which ends the download.
+        let install_all = async move {
+            while let Some(WrittenParts { parts, reservation }) = written.recv().await {
+                installer.install(self, self.sync_parts(parts).await?).await?;
+                drop(reservation);
+            }
+            Ok(())
+        };
+        let (downloaded, installed) = tokio::join!(biased; self.download(peer, objects, limits, sender), install_all);
+        installed.and(downloaded)
+    }
+
+    async fn download(
         &self,
         peer: &mut Peer,
         objects: Vec<ObjectInfo>,
@@ -221,12 +243,7 @@ impl Replica<'_> {
         Ok(written.send(WrittenParts { parts, reservation }).await.is_ok())
     }
 
-    /// `None` at the end of the download.
-    pub(super) async fn sync_next(
-        &self,
-        written: &mut mpsc::Receiver<WrittenParts>,
-    ) -> Result<Option<ReceivedParts>, ArchiveRefusal> {
-        let Some(WrittenParts { parts, reservation }) = written.recv().await else { return Ok(None) };
+    async fn sync_parts(&self, parts: Parts) -> Result<Vec<ObjectInfo>, ArchiveRefusal> {
         let objects = parts.objects().cloned().collect();
         self.in_transfer(move || parts.sync_or_remove()).await?;
         if self.store.is_incoming() {
@@ -234,7 +251,18 @@ impl Replica<'_> {
         } else {
             crate::points::parts_synced();
         }
-        Ok(Some(ReceivedParts { objects, reservation }))
+        Ok(objects)
+    }
+
+    /// Counts what earlier attempts have left in an incoming copy, and returns the bytes of its parts.
+    pub(crate) async fn count_incoming_files(&self) -> Result<u64, ArchiveRefusal> {
+        let room = self.room.clone();
+        let resumed_bytes = self.store.in_copy(self.copy, move |copy| {
+            let resumed_bytes = measure(&*copy.folder, PART)?;
+            room.account(|accounts| accounts.set_incoming(copy.id, Some(copy.state().size().bytes + resumed_bytes)));
+            Ok(resumed_bytes)
+        });
+        resumed_bytes.await.inspect(|_| (self.progress)())
     }
 
     /// Hashes the beginnings that an earlier attempt has left, and removes those that are of no use.

@@ -46,21 +46,18 @@ impl OfferingCopy<'_> {
         let recent = position.and_then(|position| state.history()?.changed_since(position));
         let mut text = String::new();
         let mut add = |change: Change| text.push_str(&change.line());
-        let since = position.filter(|_| recent.is_some()).map(|position| position.number);
-        if let Some((number, recent)) = since.zip(recent) {
+        let has_recent_removals = recent.is_some() && state.rules().keeps_removals;
+        if let Some((position, recent)) = position.zip(recent) {
             recent.into_iter().flat_map(|changed| self.describe(changed)).for_each(&mut add);
-            state.history().iter().flat_map(|history| history.facts_after(number)).map(Change::History).for_each(&mut add);
+            let facts = state.history().into_iter().flat_map(|history| history.facts_after(position.number));
+            facts.map(Change::History).for_each(&mut add);
         } else {
             self.shared_objects().for_each(&mut add);
             add(Change::History(Fact::Reset));
             state.history().into_iter().flat_map(History::facts).map(Change::History).for_each(&mut add);
         }
-        match since.filter(|_| state.has_object_journal()) {
-            Some(since) => {
-                let removals = state.removals.iter().flatten().filter(|(_, number)| **number >= since);
-                removals.map(|(removal, number)| Change::Removal(*removal, *number)).for_each(&mut add);
-            }
-            None => state.removals_as_changes().for_each(&mut add),
+        if !has_recent_removals {
+            state.removals_as_changes().for_each(&mut add);
         }
         self.finish(text, caller)
     }
@@ -88,7 +85,13 @@ impl OfferingCopy<'_> {
                 Some(entry) => vec![Change::Put(name, entry)],
                 None => vec![Change::Delete(name)],
             },
+            Changed::Removal(removal) => Vec::from_iter(self.removal_record(removal)),
         }
+    }
+
+    /// `None` unless the copy has it.
+    fn removal_record(&self, removal: Hash) -> Option<Change> {
+        Some(Change::Removal(removal, *self.state.removals.as_ref()?.get(&removal)?))
     }
 
     /// The objects with these names, one intact object for each of these hashes, and the removals of those that are wanted.
@@ -102,11 +105,8 @@ impl OfferingCopy<'_> {
                 text += &Change::Put(name.clone(), entry).line();
             }
         }
-        for removal in wanted.iter().filter_map(|(name, hash)| Some(removal(name, (*hash)?))) {
-            if let Some(number) = self.state.removals.as_ref().and_then(|removals| removals.get(&removal)) {
-                text += &Change::Removal(removal, *number).line();
-            }
-        }
+        let removals = wanted.iter().filter_map(|(name, hash)| self.removal_record(removal(name, (*hash)?)));
+        text.extend(removals.map(|change| change.line()));
         self.finish(text, Head::UNKNOWN)
     }
 

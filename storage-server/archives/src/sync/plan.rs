@@ -122,12 +122,16 @@ pub(super) fn knows_all_objects(own: &State, other: &State) -> bool {
 /// Like [`knows_all_objects`], for the objects that are in no catalogue. A removal counts only if the head of `other` is known to be
 /// older, because its device can have stored the same object again.
 pub(super) fn knows_other_objects(own: &State, other: &State, is_ancestor: bool) -> bool {
-    let is_of_device =
-        |name: &ObjectName| other.has_object_journal() || (Stored::parse(name).is_none() && *name != lost_records());
+    let is_of_device = |name: &ObjectName| other.has_object_journal() || !is_own_record(other, name);
     other.others().filter(|(name, _)| is_of_device(name)).all(|(name, entry)| {
         own.get(name).is_some_and(|known| !known.contradicts(entry))
             || (is_ancestor && (entry.hash.is_none() || own.has_removed(name, entry)))
     })
+}
+
+/// Whether one of the [local objects](State::local_objects) of a repository is a lock or a marker. A merge has added the others.
+fn is_own_record(state: &State, name: &ObjectName) -> bool {
+    Stored::parse(name).is_some() || (*name == lost_records() && state.has_lost_records())
 }
 
 /// Whether a copy recorded the deletion of an object for a mirror that had no journal yet.
@@ -220,7 +224,7 @@ impl Planner<'_> {
         }
         if matches!(self.peer_role, PeerRole::SealedSource | PeerRole::FormerHome) {
             self.take_locks(&mut plan);
-        } else if offer.is_whole && offer.state.get(&lost_records()).is_none() && own.get(&lost_records()).is_some() {
+        } else if offer.is_whole && !offer.state.has_lost_records() && own.has_lost_records() {
             plan.removals.push(lost_records());
         }
         plan.history = self.history();
@@ -296,17 +300,21 @@ impl Planner<'_> {
     }
 
     fn add(&self, plan: &mut Plan, offered: Object<'_>, periods: Periods) {
-        let name = offered.name();
-        let is_lost = offered.entry.hash.is_none() || self.offer.damaged.contains(&name);
         if periods.is_spare() {
             return;
         }
         // An object that only a restore point needs is no new deletion, and takes no room in the trash.
         let is_old = periods.deleted().is_some_and(|deleted| deleted <= self.own_horizon());
         let periods = if is_old && periods.is_in_any(&plan.new_points) { periods } else { self.kept(&periods) };
-        let object = NewObject::of(name, offered.entry, Some(periods));
-        let stage = plan.stage(offered.kind());
-        if is_lost { stage.lost.push(object) } else { stage.fetches.push(object) }
+        self.add_to(plan.stage(offered.kind()), NewObject::of(offered.name(), offered.entry, Some(periods)));
+    }
+
+    fn add_to(&self, stage: &mut Stage, object: NewObject) {
+        if self.is_lost(&object) { stage.lost.push(object) } else { stage.fetches.push(object) }
+    }
+
+    fn is_lost(&self, object: &NewObject) -> bool {
+        object.entry.hash.is_none() || self.offer.damaged.contains(&object.name)
     }
 
     fn change(&self, plan: &mut Plan, object: Object<'_>, periods: Periods) {
@@ -357,12 +365,11 @@ impl Planner<'_> {
     fn take_locks(&self, plan: &mut Plan) {
         let Self { own, offer, mode, .. } = *self;
         for (name, entry) in offer.state.local_objects().filter(|(name, _)| own.get(name).is_none()) {
-            let is_lost = entry.hash.is_none() || offer.damaged.contains(&name);
-            let stage = plan.stage(ObjectKind::Locks);
-            if !is_lost {
-                stage.fetches.push(NewObject::of(name, entry, None));
-            } else if mode == Mode::Replace {
-                stage.lost.push(NewObject::of(name, entry, None));
+            let is_own_record = is_own_record(&offer.state, &name);
+            let object = NewObject::of(name, entry, None);
+            // Any other lost object must become damage, so that its loss is noticed.
+            if mode == Mode::Replace || !is_own_record || !self.is_lost(&object) {
+                self.add_to(plan.stage(ObjectKind::Locks), object);
             }
         }
         if mode == Mode::Replace {

@@ -4,10 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bursar_domain::store_point::Quota;
 use bursar_macros::boxed;
-use bursar_protocol::{ObjectInfo, ObjectKey, ObjectName, PAGE_OBJECTS_MAX};
-use tokio::sync::mpsc;
+use bursar_protocol::{ArchiveRefusal, ObjectInfo, ObjectKey, ObjectName, PAGE_OBJECTS_MAX};
 
-use super::{Operation, Peer, Replica, SyncError, fetch::ReceivedParts, offer::Offer};
+use super::{Operation, Peer, Replica, SyncError, fetch::Installer, offer::Offer};
 use crate::{
     state::{Entry, Format, Stored, lost_records},
     store::{Arrival, Limits},
@@ -114,36 +113,34 @@ impl Replica<'_> {
         Ok(Offer::parse(&peer.request(operation).await?, self.format)?)
     }
 
-    async fn replace(&self, peer: &mut Peer, mut sources: Vec<(ObjectInfo, Arrival)>) -> Result<RepairRound, SyncError> {
+    async fn replace(&self, peer: &mut Peer, sources: Vec<(ObjectInfo, Arrival)>) -> Result<RepairRound, SyncError> {
         let request = sources.iter().map(|(source, _)| source.clone()).collect();
-        let mut attempted = Vec::new();
-        let mut repaired = Vec::new();
-        let (sender, written) = mpsc::channel(1);
-        let install = async {
-            let mut written = written;
-            while let Some(ReceivedParts { objects, reservation }) = self.sync_next(&mut written).await? {
-                let arrived = Vec::from_iter(sources.extract_if(.., |(source, _)| objects.contains(source)));
-                attempted.extend(arrived.iter().map(|(source, arrival)| arrival.name(source).clone()));
-                repaired.extend(self.store.in_copy(self.copy, move |copy| Ok(copy.install_parts(arrived)?)).await?);
-                drop(reservation);
-            }
-            Ok::<_, SyncError>(())
-        };
-        let receive = self.receive(peer, request, Limits::of_transfer(Quota::Unlimited, 0), sender);
-        let (received, installed) = tokio::join!(biased; receive, install);
-        installed.and(received)?;
-        let verdicts = peer.verify(sources.into_iter().map(|(source, _)| source.name).collect()).await?;
-        let useless = Vec::from_iter(verdicts.into_iter().filter(|(_, verdict)| !verdict.is_intact()).map(|(name, _)| name));
-        if attempted.is_empty() && useless.is_empty() {
+        let mut round = RepairRound { sources, ..RepairRound::default() };
+        self.receive(peer, request, Limits::of_transfer(Quota::Unlimited, 0), &mut round).await?;
+        let verdicts = peer.verify(round.sources.iter().map(|(source, _)| source.name.clone()).collect()).await?;
+        round.useless.extend(verdicts.into_iter().filter(|(_, verdict)| !verdict.is_intact()).map(|(name, _)| name));
+        if round.attempted.is_empty() && round.useless.is_empty() {
             return Err(super::changed().into());
         }
-        Ok(RepairRound { attempted, repaired, useless })
+        Ok(round)
     }
 }
 
+#[derive(Default)]
 struct RepairRound {
+    /// The files of the peer that have not arrived yet.
+    sources: Vec<(ObjectInfo, Arrival)>,
     /// The own objects whose replacement has arrived. A file with other contents can still be in its way.
     attempted: Vec<ObjectName>,
     repaired: Vec<ObjectName>,
     useless: Vec<ObjectName>,
+}
+
+impl Installer for RepairRound {
+    async fn install(&mut self, replica: &Replica<'_>, arrived: Vec<ObjectInfo>) -> Result<(), ArchiveRefusal> {
+        let parts = Vec::from_iter(self.sources.extract_if(.., |(source, _)| arrived.contains(source)));
+        self.attempted.extend(parts.iter().map(|(source, arrival)| arrival.name(source).clone()));
+        self.repaired.extend(replica.store.in_copy(replica.copy, move |copy| Ok(copy.install_parts(parts)?)).await?);
+        Ok(())
+    }
 }

@@ -11,7 +11,7 @@ use crate::{
     copy::Outgoing,
     pacer::Pacer,
     state::State,
-    store::{LockedCopy, StoreError, check_same_format},
+    store::{LockedCopy, StoreError},
 };
 
 pub(crate) struct Served {
@@ -35,17 +35,22 @@ fn encode(value: &impl Serialize) -> Vec<u8> {
 }
 
 impl Served {
+    /// The response to `Compare` for a copy that has no journal.
+    pub(crate) fn without_journal() -> Vec<u8> {
+        encode(&None::<Summary>)
+    }
+
     /// The data of the response to any operation except `Read` and `Follow`.
     pub(crate) async fn respond(&self, operation: Operation) -> Result<Vec<u8>, ArchiveRefusal> {
         let store = match self.leftover_kind().await? {
             LeftoverKind::Complete => self.store.clone(),
             LeftoverKind::Incoming { has_journal: false } if matches!(operation, Operation::Compare { .. }) => {
-                return Ok(encode(&None::<Summary>));
+                return Ok(Self::without_journal());
             }
             LeftoverKind::Incoming { .. } => self.store.incoming(self.copy),
             LeftoverKind::Vanished(mut state) => {
                 if let Operation::Changes { format, .. } = operation {
-                    check_same_format(&state, format)?;
+                    state = state.files_as(format).map_or(state, Box::new);
                     state.start_history(format);
                 }
                 let damaged = state.objects().map(|(name, _)| name).collect();
@@ -61,8 +66,19 @@ impl Served {
         let subject = self.subject;
         store
             .in_copy(self.copy, move |copy| {
-                prepare(copy, subject, &operation)?;
-                Ok(describe(&OfferingCopy { state: copy.state(), damaged: copy.damaged_names() }, &operation)?)
+                if copy.state().has_journal() && copy.has_replaced_file() {
+                    copy.audit()?;
+                }
+                // In a history that a restore of the authority has lost, a device can have had an archive of the other format.
+                let in_other_format = match (subject, &operation) {
+                    (Subject::Leftover { .. }, Operation::Changes { format, .. }) => copy.state().files_as(*format),
+                    _ => None,
+                };
+                if in_other_format.is_none() {
+                    prepare(copy, subject, &operation)?;
+                }
+                let state = in_other_format.as_ref().unwrap_or(copy.state());
+                Ok(describe(&OfferingCopy { state, damaged: copy.damaged_names() }, &operation)?)
             })
             .await
     }
@@ -107,11 +123,8 @@ impl Served {
     }
 }
 
-/// The caller relies on the head, so that must be durable, and must be the one on the disk.
+/// The caller relies on the head, so that must be durable.
 fn prepare(copy: &mut LockedCopy<'_>, subject: Subject, operation: &Operation) -> Result<(), StoreError> {
-    if copy.state().has_journal() && copy.has_replaced_file() {
-        copy.audit()?;
-    }
     if let Operation::Changes { format, .. } = *operation {
         copy.start_journal(format, Timestamp(0))?;
         // The caller takes what the copy shows for its position. A move takes the head as it is, and a merge goes by the objects of

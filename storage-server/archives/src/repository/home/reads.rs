@@ -7,7 +7,10 @@ use std::{collections::BTreeMap, io, ops::Range, time::Duration};
 
 use async_trait::async_trait;
 use bursar_domain::{archive::CopyId, repository::Access};
-use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ByteRange, DATA_BYTES_MAX, ObjectKey, ObjectKind, ObjectName};
+use bursar_net::Folder;
+use bursar_protocol::{
+    ArchiveRefusal, ArchiveRefusalCode as Code, ByteRange, DATA_BYTES_MAX, ObjectInfo, ObjectKey, ObjectKind, ObjectName,
+};
 use bytes::Bytes;
 use tokio::time::timeout;
 use tracing::warn;
@@ -15,11 +18,11 @@ use tracing::warn;
 use super::{Gate, Pass};
 use crate::{
     ArchiveStore,
-    object::ObjectReader,
+    object::{ObjectReader, open_if_unchanged},
     repository::{Chunks, Contents, ENTRY_BYTES, Entry},
     service::{ChunkSize, Permit},
     state::{Object, Stored},
-    store::{LockedCopy, PackCheck, StoreError},
+    store::{LockedCopy, PackCheck},
 };
 
 /// Longer listings need a permit. Those of locks are never longer, so they never wait.
@@ -34,6 +37,12 @@ enum Found<T> {
     Suspect(ObjectName),
     /// A pack whose contents are known to be damaged.
     DamagedPack(ObjectName),
+}
+
+/// The bytes of an object that a client asks for.
+struct Selection {
+    object: ObjectInfo,
+    part: Range<u64>,
 }
 
 impl Gate {
@@ -146,25 +155,33 @@ impl Gate {
         range: ByteRange,
         verified: Option<ObjectName>,
     ) -> Result<Found<Contents>, ArchiveRefusal> {
-        let open = move |gate: &Self, copy: &mut LockedCopy<'_>, pass: Pass| {
+        let look_up = move |gate: &Self, copy: &mut LockedCopy<'_>, pass: Pass| {
             if key.kind == ObjectKind::Locks && pass.credential.restriction.is_some() {
                 copy.session.runs.lock_read();
             }
             let name = find(copy, &pass, key)?.name();
-            let Ok(reader) = copy.open_checked(&name, ObjectReader::open)? else {
-                return Ok(Found::Suspect(name));
+            let Some(object) = copy.intact_object(name.clone()) else {
+                let is_pack = key.kind == ObjectKind::Data;
+                let has_remains = is_pack && copy.open_checked(&name, ObjectReader::open)?.is_ok() && copy.is_damaged(&name);
+                return Ok(if has_remains { Found::DamagedPack(name) } else { Found::Suspect(name) });
             };
-            if copy.is_damaged(&name) {
-                return Ok(if key.kind == ObjectKind::Data { Found::DamagedPack(name) } else { Found::Suspect(name) });
-            }
-            let part = part_of(key, range, reader.info.size)?;
-            let is_unchecked = part != (0..reader.info.size) && verified.as_ref() != Some(&name);
-            if is_unchecked && copy.store.note_range(copy.id, &name, part) {
+            let part = part_of(key, range, object.size)?;
+            let is_unchecked = part != (0..object.size) && verified.as_ref() != Some(&name);
+            if is_unchecked && copy.store.note_range(copy.id, &name, part.clone()) {
                 return Ok(Found::Suspect(name));
             }
-            gate.select(copy, &pass, key, range, reader).map(Found::Usable)
+            gate.record_read(copy, &pass, key, &part);
+            Ok(Found::Usable(Selection { object, part }))
         };
-        let reader = match self.enter(open).await? {
+        let open = |folder: &dyn Folder, found: Found<Selection>| match found {
+            Found::Usable(Selection { object, part }) => match open_if_unchanged(folder, &object, ObjectReader::open) {
+                Some(reader) => Found::Usable(limited_to(reader, part)),
+                None => Found::Suspect(object.name),
+            },
+            Found::Suspect(name) => Found::Suspect(name),
+            Found::DamagedPack(name) => Found::DamagedPack(name),
+        };
+        let reader = match self.enter_then(look_up, open).await? {
             Found::Usable(reader) => reader,
             Found::Suspect(name) => return Ok(Found::Suspect(name)),
             Found::DamagedPack(name) => return Ok(Found::DamagedPack(name)),
@@ -193,30 +210,21 @@ impl Gate {
             _ => store.open_behind_header(self.copy, name).await?,
         };
         let Some(reader) = reader else { return Err(if store.is_damaged(self.copy, name) { refusal } else { changed() }) };
-        self.download(self.enter(move |gate, copy, pass| gate.select(copy, &pass, key, range, reader)).await?).await
+        let part = part_of(key, range, reader.info.size)?;
+        let select = move |gate: &Self, copy: &mut LockedCopy<'_>, pass: Pass| {
+            gate.record_read(copy, &pass, key, &part);
+            Ok(limited_to(reader, part))
+        };
+        self.download(self.enter(select).await?).await
     }
 
-    /// Limits a reader to the range, and records the read.
-    fn select(
-        &self,
-        copy: &mut LockedCopy<'_>,
-        pass: &Pass,
-        key: ObjectKey,
-        range: ByteRange,
-        mut reader: ObjectReader,
-    ) -> Result<ObjectReader, StoreError> {
-        let part = part_of(key, range, reader.info.size)?;
-        let length = part.end - part.start;
-        if length < reader.info.size {
-            reader.select(part.start, length);
-        }
+    fn record_read(&self, copy: &mut LockedCopy<'_>, pass: &Pass, key: ObjectKey, part: &Range<u64>) {
         if key.kind == ObjectKind::Data {
             self.record_access(pass, Some(key), None);
             if pass.credential.access == Access::Backup && !pass.terms.refuses_deletions {
-                copy.session.read_bytes += length;
+                copy.session.read_bytes += part.end - part.start;
             }
         }
-        Ok(reader)
     }
 
     async fn download(&self, reader: ObjectReader) -> Result<Contents, ArchiveRefusal> {
@@ -239,6 +247,13 @@ fn part_of(key: ObjectKey, range: ByteRange, size: u64) -> Result<Range<u64>, Ar
     let beyond = || Code::InvalidRange.because(format!("offset {} is beyond the {size} bytes of {key}", range.offset));
     let length = range.length_within(size).filter(|_| range.offset < size.max(1)).ok_or_else(beyond)?;
     Ok(range.offset..range.offset + length)
+}
+
+fn limited_to(mut reader: ObjectReader, part: Range<u64>) -> ObjectReader {
+    if part != (0..reader.info.size) {
+        reader.select(part.start, part.end - part.start);
+    }
+    reader
 }
 
 fn changed() -> ArchiveRefusal {

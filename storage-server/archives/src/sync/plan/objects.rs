@@ -1,7 +1,7 @@
 //! The plan for the format `objects`, which has no trash, and in which a name can get other contents.
 //!
 //! An object goes for good, so that needs two proofs: the peer includes the own head, and it names the deletion. A head alone is not
-//! enough, because a virtual machine that is resumed twice repeats its positions.
+//! enough, because a virtual machine that is resumed twice repeats its positions. [`Planner::is_superseded`] has the exceptions.
 
 use bursar_protocol::{ObjectInfo, ObjectName};
 
@@ -23,16 +23,16 @@ impl Planner<'_> {
         for (name, offered) in offer.state.others() {
             let object = NewObject::of(name.clone(), offered, None);
             match own.get(name) {
-                None => self.add_object(&mut plan, NEW_NAMES, object),
+                None => self.add_to(&mut plan.additions[NEW_NAMES], object),
                 Some(entry) if entry == offered => {}
                 // A repair brings the contents to the copy that lacks the hash.
                 Some(_) if offered.hash.is_none() => plan.has_better_entry = true,
                 Some(entry) if entry.hash.is_none() && mode == Mode::Join => {}
                 Some(_) if mode == Mode::Join => self.keep_both(&mut plan, object),
-                Some(entry) if entry.hash.is_none() => self.add_object(&mut plan, REPLACEMENTS, object),
+                Some(entry) if entry.hash.is_none() => self.add_to(&mut plan.additions[REPLACEMENTS], object),
                 Some(entry) if self.is_superseded(name, entry) => {
                     plan.damaged_removals.extend(self.damaged.get(name).cloned());
-                    self.add_object(&mut plan, REPLACEMENTS, object);
+                    self.add_to(&mut plan.additions[REPLACEMENTS], object);
                 }
                 Some(_) => return None,
             }
@@ -51,15 +51,6 @@ impl Planner<'_> {
         Some(plan)
     }
 
-    fn add_object(&self, plan: &mut Plan, stage: usize, object: NewObject) {
-        let stage = &mut plan.additions[stage];
-        if object.entry.hash.is_none() || self.offer.damaged.contains(&object.name) {
-            stage.lost.push(object);
-        } else {
-            stage.fetches.push(object);
-        }
-    }
-
     /// The own object keeps its name. The removal lets a mirror with the other contents follow.
     fn keep_both(&self, plan: &mut Plan, object: NewObject) {
         let Some(info) = object.info() else { return };
@@ -67,7 +58,7 @@ impl Planner<'_> {
         plan.history.push(Change::Removal(removal(name, hash), self.own.head().number()));
         let kept = conflict_name(&info);
         if self.own.get(&kept) != Some(object.entry) {
-            self.add_object(plan, NEW_NAMES, NewObject { conflict_name: Some(kept), ..object });
+            self.add_to(&mut plan.additions[NEW_NAMES], NewObject { conflict_name: Some(kept), ..object });
         }
     }
 
@@ -83,6 +74,7 @@ impl Planner<'_> {
     /// Whether the device has deleted an own object, which the peer lacks or has with other contents.
     fn is_superseded(&self, name: &ObjectName, entry: Entry) -> bool {
         let Self { own, offer, mode, .. } = *self;
+        // The source of a move still has its objects, and recent changes follow exactly the own position.
         if mode == Mode::Replace || !offer.is_whole {
             return true;
         }
@@ -90,6 +82,7 @@ impl Planner<'_> {
         match entry.hash {
             // A mirror without a history still follows its source. A home can have got the object again.
             Some(_) => offer.state.has_removed(name, entry) && (is_ancestor || mode == Mode::Follow),
+            // Its file is kept as lost.
             None => is_ancestor,
         }
     }

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, fs, time::Duration};
 
 use bursar_archives::{OnDamage, Pair, Repaired, Source, copy_with, merge};
 use bursar_domain::{
+    archive::{Damage, Report},
     archive_move::{Progress, Route},
     mirror::{Link, Role},
     store_point::Quota,
@@ -326,6 +327,90 @@ async fn damaged_object_that_was_deleted_needs_no_repair() {
     assert_eq!(mirror.mirrors.repair(mirror.home()).await.unwrap(), Repaired { objects: None, is_stuck: false });
     sites.sync().await;
     assert_eq!(mirror.damage().await, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn mirror_keeps_a_deleted_file_that_no_removal_can_name() {
+    let mut sites = with_journals(&[]).await;
+    sites.source.put("name", 10).await.unwrap();
+    let before_the_pass = fs::read(sites.mirror.disk.path(&format!("{}/journal.objects", MIRROR.copy))).unwrap();
+    sites.sync().await;
+    fs::write(sites.mirror.disk.path(&format!("{}/journal.objects", MIRROR.copy)), before_the_pass).unwrap();
+    sites.mirror.disk.damage(&path(&sites.mirror, "name"), 0);
+    lose_duplicate_inventories(&mut sites.mirror);
+    assert_eq!(sites.mirror.damage().await, damaged(1, "name"));
+    sites.source.mirrors.take_back(HOME.copy).await.unwrap();
+
+    sites.source.delete("name").await.unwrap();
+    sites.sync().await;
+
+    assert_eq!(sites.mirror.disk.names(&MIRROR.copy.to_string()), ["journal.objects", "lost.name"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn repair_spares_a_file_that_can_be_a_newer_version() {
+    let sites = with_journals(&["name"]).await;
+    sites.source.put("other", 20).await.unwrap();
+    fs::copy(sites.source.disk.path(&file("other")), sites.source.disk.path(&file("name"))).unwrap();
+    assert_eq!(sites.source.disk.store.scrub(HOME.copy, None).await.unwrap(), damaged(1, "name"));
+
+    assert_eq!(sites.source.mirrors.repair(HOME.copy).await.unwrap(), Repaired { objects: None, is_stuck: true });
+}
+
+fn lose_directory_and_journals(server: &mut Server) {
+    fs::remove_dir_all(server.disk.path(&server.home().to_string())).unwrap();
+    lose_duplicate_inventories(server);
+}
+
+#[tokio::test(start_paused = true)]
+async fn mirror_without_its_directory_is_missing_until_it_is_whole() {
+    let mut sites = with_journals(&["small"]).await;
+    sites.source.put("large", 3_000_000).await.unwrap();
+    sites.sync().await;
+    lose_directory_and_journals(&mut sites.mirror);
+    assert_eq!(sites.source.mirrors.compare(HOME.copy).await.unwrap(), Comparison::Different);
+    sites.set_rate(100_000);
+
+    assert!(timeout(Duration::from_secs(5), sites.send()).await.is_err());
+    assert_eq!(sites.mirror.damage().await, Some(Damage::Missing));
+    sites.sync().await;
+
+    let store = &sites.mirror.disk.store;
+    assert!(store.take_changes().contains(&Report::Integrity { copy: MIRROR.copy, damage: None }));
+    assert_eq!(store.used_bytes(), sites.source.disk.store.used_bytes());
+    assert_eq!(sites.mirror.disk.names(""), [MIRROR.copy.to_string()]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_directory_of_a_mirror_survives_a_kill_at_each_step() {
+    for step in (0..).step_by(scaled(7, 1)) {
+        let mut sites = with_journals(&["a", "b"]).await;
+        lose_directory_and_journals(&mut sites.mirror);
+        sites.mirror.disk.set_fault(Fault::KilledAt(Work::so_far().operations + step));
+        if sites.send().await.is_ok_and(is_equal) {
+            return assert!(step > 50, "the kills have hit too few steps");
+        }
+        sites.mirror.disk.set_fault(Fault::None);
+        sites.mirror.restart();
+        if sites.mirror.damage().await.is_none() {
+            assert_eq!(objects(&sites.mirror), ["a", "b"], "step {step}");
+        }
+
+        sites.sync().await;
+
+        assert_eq!(sites.mirror.disk.store.scrub(MIRROR.copy, None).await.unwrap(), None, "step {step}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn home_without_its_directory_waits_for_an_operator() {
+    let mut sites = with_journals(&["a"]).await;
+    lose_directory_and_journals(&mut sites.source);
+
+    assert_eq!(code(sites.send().await), Code::ArchiveNotHere);
+    assert_eq!(code(sites.source.mirrors.repair(HOME.copy).await), Code::ArchiveNotHere);
+
+    assert_eq!(objects(&sites.mirror), ["a"]);
 }
 
 #[tokio::test(start_paused = true)]

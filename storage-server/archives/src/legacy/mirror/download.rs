@@ -7,13 +7,14 @@ use bursar_domain::store_point::Quota;
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, MirrorOperation, ObjectName, READ_OBJECTS_MAX};
 use tokio::sync::mpsc;
 
-use super::{Linked, Partner, Pull};
+use super::Pull;
 use crate::{
     CHUNK_BYTES, ClientError,
     channel::{Receiver, malformed},
     copy::{Batch, Parts, Rejected},
+    legacy::replacement::Fetch,
+    mirror::{Linked, Partner},
     object::Checksum,
-    replacement::Fetch,
     store::{Arrival, CopyLock, Limits, LockedCopy, Reservation},
 };
 

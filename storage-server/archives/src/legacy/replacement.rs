@@ -11,10 +11,10 @@ use crate::{
 };
 
 /// An intact object of the other copy, by its position in the listing.
-pub(crate) type Fetch = (usize, Arrival);
+pub(super) type Fetch = (usize, Arrival);
 
 /// The objects of the other copy that replace damaged ones, and whether others have no replacement.
-pub(crate) fn repairs(own: &CopyListing, other: &CopyListing, is_repository: bool) -> (Vec<Fetch>, bool) {
+pub(super) fn repairs(own: &CopyListing, other: &CopyListing, is_repository: bool) -> (Vec<Fetch>, bool) {
     let all = replacements(own, other, is_repository);
     let is_stuck = all.values().any(Option::is_none);
     // The next repair takes an object that is needed twice.
@@ -24,7 +24,7 @@ pub(crate) fn repairs(own: &CopyListing, other: &CopyListing, is_repository: boo
 
 /// The replacement of each damaged object, if the other copy has one. An object can be in the trash of only one copy, so it is
 /// found by its hash. If that is unknown, its key and its time of arrival identify it.
-pub(crate) fn replacements<'s>(
+pub(super) fn replacements<'s>(
     own: &'s CopyListing,
     other: &CopyListing,
     is_repository: bool,

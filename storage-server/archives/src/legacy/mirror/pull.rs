@@ -8,17 +8,15 @@ use bursar_protocol::{
 use tokio::sync::OwnedMutexGuard;
 use tracing::info;
 
-use super::{
-    Linked, Partner, Repaired,
-    plan::{Deletion, Direction, Plan},
-};
+use super::plan::{Deletion, Direction, Plan};
 use crate::{
     ClientError,
     copy::open_part,
     layout::{PART, file_name, if_found, object_names},
+    legacy::replacement::{Fetch, repairs, replacements},
     merge::check_same_repository,
+    mirror::{Linked, Partner, Repaired},
     object::Checksum,
-    replacement::{Fetch, repairs, replacements},
     repository::STALE_AFTER_MS,
     state::Stored,
     store::{CopyListing, LockedCopy},
@@ -26,7 +24,7 @@ use crate::{
 };
 
 /// One listing of the other copy, and the transfers that follow from it.
-pub(super) struct Pull {
+pub(crate) struct Pull {
     pub(super) own: Linked,
     pub(super) partner: Partner,
     pub(super) other: CopyListing,
@@ -41,7 +39,7 @@ fn key_of(name: &ObjectName) -> Option<ObjectKey> {
 }
 
 impl Pull {
-    pub(super) async fn begin(own: Linked) -> Result<Self, ClientError> {
+    pub(crate) async fn begin(own: Linked) -> Result<Self, ClientError> {
         let (store, copy) = (own.store(), own.copy());
         let exclusive = store.begin_transfer(copy).await;
         let mut parts = BTreeMap::new();
@@ -56,7 +54,7 @@ impl Pull {
     }
 
     /// A pass of the mirror.
-    pub(super) async fn follow(mut self) -> Result<Comparison, ClientError> {
+    pub(crate) async fn follow(mut self) -> Result<Comparison, ClientError> {
         let plan = self.plan(Direction::Follow);
         if plan.has_surplus {
             check_same_repository(&self.listing.intact, &self.other.intact)?;
@@ -79,12 +77,12 @@ impl Pull {
     }
 
     /// Whether a pass of the mirror would change nothing.
-    pub(super) fn is_caught_up(&self) -> bool {
+    pub(crate) fn is_caught_up(&self) -> bool {
         self.plan(Direction::Follow).is_empty()
     }
 
     /// The source takes back what only the mirror has.
-    pub(super) async fn merge(mut self) -> Result<(), ClientError> {
+    pub(crate) async fn merge(mut self) -> Result<(), ClientError> {
         check_same_repository(&self.listing.intact, &self.other.intact)?;
         let _merging = Merging::begin(self.own.store(), self.own.copy(), self.own.link.fence).await?;
         // A prune can have deleted objects until now.
@@ -95,7 +93,7 @@ impl Pull {
         Ok(())
     }
 
-    pub(super) async fn repair(mut self) -> Result<Repaired, ClientError> {
+    pub(crate) async fn repair(mut self) -> Result<Repaired, ClientError> {
         let (fetches, is_stuck) = repairs(&self.listing, &self.other, self.own.pairing.is_repository);
         // The other parts belong to a pass that will continue.
         let wanted: BTreeSet<_> = fetches.iter().map(|(index, _)| &self.other.intact[*index].name).collect();
@@ -106,7 +104,7 @@ impl Pull {
     }
 
     /// The damaged objects for which the other copy has no replacement.
-    pub(super) async fn beyond_repair(mut self) -> Result<BTreeSet<ObjectName>, ClientError> {
+    pub(crate) async fn beyond_repair(mut self) -> Result<BTreeSet<ObjectName>, ClientError> {
         let replacements = replacements(&self.listing, &self.other, self.own.pairing.is_repository);
         // `replacements` omits the objects that the other copy has removed.
         let has_no_replacement = |name: &&ObjectName| replacements.get(name).is_none_or(Option::is_none);
@@ -136,7 +134,7 @@ impl Pull {
     }
 
     fn plan(&self, direction: Direction) -> Plan {
-        let terms = self.own.mirrors.0.terms.of_copy(self.own.copy());
+        let terms = self.own.terms();
         let horizon = self.own.pairing.is_repository.then(|| terms.map(|terms| terms.trash_horizon).unwrap_or_default());
         Plan::of(&self.listing, &self.other, direction, horizon)
     }
@@ -206,7 +204,7 @@ impl Pull {
 
     /// The source has deleted these objects on the request of a client that was allowed to.
     async fn delete(&mut self, stage: Vec<Deletion>) -> Result<(), ArchiveRefusal> {
-        let (copy, mut stage) = (self.own.copy(), stage.into_iter().peekable());
+        let mut stage = stage.into_iter().peekable();
         while stage.peek().is_some() {
             let (mut removed, mut forgotten, mut trashed) = (Vec::new(), Vec::new(), Vec::new());
             for deletion in stage.by_ref().take(self.own.store().batching().objects) {
@@ -216,7 +214,7 @@ impl Pull {
                     Deletion::Trash(stored, time) => trashed.push((stored, time)),
                 }
             }
-            let (now, terms) = (self.own.mirrors.now(), self.own.mirrors.0.terms.of_copy(copy));
+            let (now, terms) = (self.own.mirrors.now(), self.own.terms());
             let last_deletion = terms.map(|terms| terms.last_deletion).unwrap_or_default();
             let delete = move |copy: &mut LockedCopy<'_>| {
                 copy.check_has_no_journal()?;

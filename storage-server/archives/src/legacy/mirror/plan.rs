@@ -9,9 +9,9 @@ use bursar_domain::{Hash, Timestamp};
 use bursar_protocol::{ObjectInfo, ObjectKey, ObjectKind, ObjectName};
 
 use crate::{
+    legacy::replacement::Fetch,
     merge::conflict_name,
     object,
-    replacement::Fetch,
     state::{Entry, Stored},
     store::{Arrival, CopyListing},
 };
@@ -222,7 +222,7 @@ impl Planner<'_> {
 }
 
 /// It is the same for two copies that have the same objects and the same trash, damaged or not.
-pub(super) fn digest(listing: &CopyListing) -> Hash {
+pub(crate) fn digest(listing: &CopyListing) -> Hash {
     let without_hash = listing.unreadable.iter().map(|name| ObjectInfo { name: name.clone(), size: 0, hash: Hash::ZERO });
     let mut all: Vec<_> = listing.intact.iter().chain(&listing.damaged).cloned().chain(without_hash).collect();
     all.sort_unstable_by(|one, other| one.name.cmp(&other.name));

@@ -5,16 +5,7 @@ use std::collections::BTreeMap;
 use bursar_domain::{Hash, archive::Size, archive_move::digest_with_damage};
 use bursar_protocol::{Listing, ObjectInfo, ObjectName};
 
-use super::Copied;
-use crate::{object, state::State};
-
-/// What a move does when its source has damaged objects.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OnDamage {
-    Fail,
-    /// It copies the intact objects. The others are in the inventory of the new copy, so they are damaged there too.
-    Carry,
-}
+use crate::{Copied, object, state::State};
 
 pub(crate) struct Manifest {
     /// Sorted by name.
