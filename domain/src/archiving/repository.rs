@@ -534,6 +534,9 @@ fn apply(repository: &mut Repository, event: &Event, now: Timestamp) {
             if usage.last_snapshot != repository.usage.last_snapshot {
                 repository.last_backup_at = usage.last_snapshot.map(|arrival| arrival.min(now));
             }
+            if usage.gap_until != repository.usage.gap_until {
+                trash.complete_from = trash.complete_from.max(usage.gap_until.min(Some(now)));
+            }
             repository.usage = *usage;
             batch.iter().for_each(|batch| trash.add(*batch));
         }

@@ -38,6 +38,7 @@ pub(super) const USAGE: Usage = Usage {
     head: None,
     deletions_began: None,
     trash_snapshots: None,
+    gap_until: None,
 };
 
 pub(super) const RESTORE_POLICY: RestorePolicy = RestorePolicy { weeks: 8, months: 120 };

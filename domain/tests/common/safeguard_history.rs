@@ -27,7 +27,8 @@ pub fn commands() -> Vec<(Actor, Command)> {
     fleet.report(home.server, Report::RestorePoints { copy: home.copy, terms: terms_of(&fleet).issued, kept: kept.clone() });
     // The report is late, and its time is ahead of this one.
     fleet.run(Fleet::LEADER, archive::Command::Review { archives: vec![id], at: Timestamp(2_000) });
-    fleet.report_usage(id, Usage { last_deletion: Some(Timestamp(2_000)), trash_snapshots: Some(1), ..Usage::EMPTY });
+    let usage = Usage { last_deletion: Some(Timestamp(2_000)), trash_snapshots: Some(1), ..Usage::EMPTY };
+    fleet.report_usage(id, Usage { gap_until: Some(Timestamp(1_000)), ..usage });
     fleet.run(Fleet::LEADER, archive::Command::Review { archives: vec![id], at: Timestamp::LAST_WRITABLE });
     let terms = terms_of(&fleet);
     let receipt = Receipt {

@@ -19,9 +19,9 @@ use crate::{
     ArchiveStore, ClientError, Pair, Source,
     copy::SourceClient,
     legacy,
-    state::{Head, Stored},
+    state::Stored,
     store::Limits,
-    sync::{PeerRole, Replica, Summary},
+    sync::{PeerRole, Replica},
 };
 
 /// Seals the leftover, and has the home take over its objects. It can be repeated.
@@ -47,11 +47,11 @@ pub(crate) async fn take_over(pair: Pair, terms: MergeTerms, leftover: Source, h
     home.prepare_merge(copy).await?;
     // The objects are in the fleet already, so a quota must not keep them from their archive.
     let limits = Limits::of_transfer(Quota::Unlimited, terms.reserve_percent);
-    let own = home.in_copy(copy, |copy| Ok(copy.state().has_journal().then(|| Summary::of(copy.state(), Head::UNKNOWN)))).await?;
-    let other = leftover.peer.compare(own.map_or(Head::UNKNOWN, |own| own.head), true).await?;
-    if let Some(Summary { format, .. }) = own.or(other) {
-        // A leftover of the other format offers its files without their history.
-        let other = other.filter(|other| other.format == format);
+    let own = home.head(copy).await?;
+    let other = leftover.peer.compare(own.unwrap_or_default(), true).await?;
+    if own.is_some() || other.is_some() {
+        let of_other = other.map(|other| other.format).unwrap_or_default();
+        let format = home.in_copy(copy, move |copy| Ok(copy.state().format_beside(of_other))).await?;
         let store = home.clone();
         let guard = Arc::new(move || store.check_seal(copy, terms.fence));
         let replica = Replica { guard, peer_role: PeerRole::FormerHome, ..Replica::begin(home, copy, format, limits).await };

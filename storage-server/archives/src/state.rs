@@ -198,6 +198,11 @@ impl State {
         self.history().map(|history| history.horizon).unwrap_or_default()
     }
 
+    /// See [`History::gap_until`].
+    pub(crate) fn gap_until(&self) -> Option<Timestamp> {
+        self.history()?.gap_until
+    }
+
     /// All that the copy has, the oldest first. Its destination may not keep all of them.
     pub(crate) fn restore_points(&self) -> Vec<RestorePoint> {
         self.history().into_iter().flat_map(|history| history.points.values()).copied().collect()
@@ -263,16 +268,10 @@ impl State {
         }
     }
 
-    /// The files as objects of another format, with an empty history. `None` unless the state has a journal of another format.
-    pub(crate) fn files_as(&self, format: Format) -> Option<Self> {
-        self.format().filter(|own| *own != format)?;
-        let is_lock = |name: &ObjectName| self.format == Format::Restic && Stored::parse(name).is_some_and(Stored::is_lock);
-        let mut state = Self::default();
-        for (name, entry) in self.objects().filter(|(name, _)| !self.is_spare(name) && !is_lock(name)) {
-            state.set(&name, Some(entry));
-        }
-        state.start_history(format);
-        Some(state)
+    /// The format of a copy in a merge with one of the format `other`. Without a journal, only its names can show that the two differ.
+    pub(crate) fn format_beside(&self, other: Format) -> Format {
+        let is_no_repository = || self.len() > 0 && !self.objects().any(|(name, _)| Stored::is_of_repository(&name));
+        self.format().unwrap_or_else(|| if is_no_repository() { Format::Objects } else { other })
     }
 
     fn change_format(&mut self, format: Format) {
@@ -327,7 +326,7 @@ impl State {
         Change::Object(name, entry, periods.unwrap_or_else(|| Periods::of_name(file)))
     }
 
-    /// What the copies of a repository do not share: the locks, and the objects whose names are not those of a repository.
+    /// What has no history in a repository: the locks, and the objects that a merge has added from an archive of the other format.
     pub(crate) fn local_objects(&self) -> impl Iterator<Item = (ObjectName, Entry)> {
         let others = (self.format == Format::Restic).then(|| self.others()).into_iter().flatten();
         let locks = self.catalogue.of_kind(ObjectKind::Locks).map(|lock| (lock.name(), lock.entry));

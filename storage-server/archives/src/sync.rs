@@ -31,7 +31,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use bursar_domain::{
     Hash, Timestamp,
     archive::{CopyId, Generation},
-    repository::{ExpiryRules, RestorePoint},
+    repository::{RestorePoint, Terms},
 };
 use bursar_macros::boxed;
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectKind, ObjectName};
@@ -117,8 +117,6 @@ impl From<SyncError> for ClientError {
 pub(crate) struct Retention {
     /// What was deleted up to this time is not fetched.
     pub(crate) horizon: Timestamp,
-    /// The restore points before that time whose objects are fetched all the same. `None` for all.
-    pub(crate) rules: Option<ExpiryRules>,
     /// See [`Terms::last_deletion`](bursar_domain::repository::Terms::last_deletion).
     pub(crate) last_deletion: Timestamp,
     /// For the age of locks.
@@ -137,6 +135,8 @@ pub(crate) struct Replica<'r> {
     pub(crate) format: Format,
     pub(crate) limits: Limits,
     pub(crate) retention: Retention,
+    /// They say for which restore points before the horizon the objects are fetched. `None` for all.
+    pub(crate) terms: Option<Arc<Terms>>,
     pub(crate) peer_role: PeerRole,
     /// Runs with the lock of the copy, before each change.
     pub(crate) guard: Guard,
@@ -223,6 +223,7 @@ impl Replica<'_> {
             format,
             limits,
             retention: Retention::default(),
+            terms: None,
             peer_role: PeerRole::Partner,
             guard: Arc::new(|| Ok(())),
             progress: &|| {},
@@ -253,6 +254,10 @@ impl Replica<'_> {
     /// `other` is the result of [`Peer::compare`].
     #[boxed]
     pub(crate) async fn take_from(&self, peer: &mut Peer, other: Option<Summary>, fence: Generation) -> Result<(), SyncError> {
+        if self.peer_role == PeerRole::FormerHome && self.format_of(peer, other).await? != self.format {
+            warn!(copy = %self.copy, "a merged copy has another format, keeping its files as objects");
+            return self.sync(peer, Mode::Join).await.map(drop);
+        }
         let head = other.map_or(Head::UNKNOWN, |other| other.head);
         let is_included = self.change(move |copy| Ok(copy.state().includes(head))).await?;
         if is_included && self.has_all_of(peer, head).await? {
@@ -273,11 +278,20 @@ impl Replica<'_> {
         Ok(self.store.note_merge(self.copy, fence).await?)
     }
 
+    /// In a history that a restore of the authority has lost, a device can have had an archive of the other format.
+    async fn format_of(&self, peer: &mut Peer, summary: Option<Summary>) -> Result<Format, SyncError> {
+        match summary {
+            Some(summary) => Ok(summary.format),
+            None => Ok(self.offer(peer, true).await?.summary.format),
+        }
+    }
+
     /// A former home is deleted after its merge, and can have points that the mirror did not keep.
     async fn take_restore_points(&self, peer: &mut Peer) -> Result<(), SyncError> {
         let replica = Replica {
             store: self.store.clone(),
             room: self.room.clone(),
+            terms: None,
             peer_role: PeerRole::Ancestor,
             guard: Arc::clone(&self.guard),
             transfer: Arc::clone(&self.transfer),
@@ -312,7 +326,7 @@ impl Replica<'_> {
         let caller = self.change(|copy| Ok(copy.state().head())).await?;
         let format = self.format;
         let encoded = peer.request(Operation::Changes { caller, format, wants_whole }).await?;
-        Ok(self.store.run(move |_| Ok(Offer::parse(&encoded, format))).await??)
+        Ok(self.store.run(move |_| Ok(Offer::parse(&encoded))).await??)
     }
 
     /// `None` if the copy has [diverged](Outcome::Diverged).
@@ -328,6 +342,7 @@ impl Replica<'_> {
         }
         let offer = self.verify_given_up(offer).await?;
         let retention = self.retention;
+        let terms = self.terms.clone();
         let peer_role = self.peer_role;
         let plan = move |copy: &mut LockedCopy<'_>| {
             let own = copy.state();
@@ -338,8 +353,17 @@ impl Replica<'_> {
             let is_merge = matches!(peer_role, PeerRole::FormerHome | PeerRole::Ancestor);
             let mut retention = if is_merge { Retention::of_merge(own, &offer.state) } else { retention };
             retention.last_deletion = own.catalogue().expiry_floor(retention.last_deletion);
-            let is_locked = retention.is_locked(own);
-            let planner = Planner { own, damaged: &copy.damaged_names(), offer: &offer, mode, retention, peer_role, is_locked };
+            let planner = Planner {
+                own,
+                damaged: &copy.damaged_names(),
+                offer: &offer,
+                mode,
+                retention,
+                terms: terms.as_deref(),
+                peer_role,
+                is_locked: retention.is_locked(own),
+                is_incoming: copy.store.is_incoming(),
+            };
             let Some(plan) = planner.plan()? else { return Ok(None) };
             copy.session.arriving_points.clone_from(&plan.new_points);
             Ok(Some(PlannedPass { plan, baseline, retention, summary, is_whole }))
@@ -350,10 +374,11 @@ impl Replica<'_> {
     /// The objects of a restore point before the own horizon can be missing from the recent changes.
     async fn lacks_old_point(&self, offered: Vec<RestorePoint>) -> Result<bool, ArchiveRefusal> {
         let retention = self.retention;
+        let wanted = Vec::from_iter(offered.into_iter().filter(|point| plan::keeps(self.terms.as_deref(), *point)));
         self.change(move |copy| {
             let own = copy.state().restore_points();
             let horizon = retention.horizon.max(copy.state().horizon());
-            Ok(offered.iter().any(|point| point.at < horizon && retention.keeps(*point) && !own.contains(point)))
+            Ok(wanted.iter().any(|point| point.at < horizon && !own.contains(point)))
         })
         .await
     }
@@ -379,6 +404,7 @@ impl Replica<'_> {
             self.remove_useless_parts(&plan).await?;
         }
         let new_objects = plan.new_objects();
+        let gap_until = plan.gap_until;
         let partial = Head { partial: summary.head.position, ..baseline.head };
         let begin = move |copy: &mut LockedCopy<'_>| {
             if new_objects > 0
@@ -389,11 +415,9 @@ impl Replica<'_> {
                 return Err(Code::TooManyObjects.because(detail).into());
             }
             // Before the first file, so that no audit takes that for the put of a client.
-            Ok(if baseline.mode == Mode::Join || partial == baseline.head {
-                Vec::new()
-            } else {
-                vec![Edit::fact(Fact::Head(partial))]
-            })
+            let head = (baseline.mode != Mode::Join && partial != baseline.head).then_some(Fact::Head(partial));
+            // The next attempt could not tell the gap any more.
+            Ok(head.into_iter().chain(gap_until.map(Fact::Gap)).map(Edit::fact).collect())
         };
         let damaged = std::mem::take(&mut plan.damaged_removals);
         if plan.has_additions() || !damaged.is_empty() || (self.format == Format::Objects && !plan.removals.is_empty()) {
@@ -466,10 +490,6 @@ impl Retention {
             now: own.catalogue().latest.max(other.catalogue().latest),
             ..Self::default()
         }
-    }
-
-    fn keeps(self, point: RestorePoint) -> bool {
-        self.rules.is_none_or(|rules| rules.keeps(point))
     }
 
     /// A client that holds a lock relies on the objects that it has listed.

@@ -45,6 +45,9 @@ pub struct Usage {
     /// The snapshots that only the trash has. `None` if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trash_snapshots: Option<u64>,
+    /// Objects that were deleted up to this time can have expired at the source before this copy got them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gap_until: Option<Timestamp>,
 }
 
 /// How far the journal of a copy has come. A *run* is a series of changes by one process, and its numbers continue those of the
@@ -89,17 +92,18 @@ impl Usage {
         head: None,
         deletions_began: None,
         trash_snapshots: None,
+        gap_until: None,
     };
 
     /// What a ledger below feature level 7 can take.
     #[doc(hidden)]
     #[must_use]
     pub const fn at_sixth_level(self) -> Self {
-        Self { head: None, deletions_began: None, trash_snapshots: None, ..self }
+        Self { head: None, deletions_began: None, trash_snapshots: None, gap_until: None, ..self }
     }
 
     pub(crate) const fn needs_seventh_level(&self) -> bool {
-        self.head.is_some() || self.deletions_began.is_some() || self.trash_snapshots.is_some()
+        self.head.is_some() || self.deletions_began.is_some() || self.trash_snapshots.is_some() || self.gap_until.is_some()
     }
 }
 

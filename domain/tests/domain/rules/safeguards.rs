@@ -208,6 +208,17 @@ fn point_outlasts_the_trash_and_ends_by_age() {
 }
 
 #[test]
+fn past_of_a_mirror_begins_after_its_gap() {
+    let mut vault = Vault::new();
+    vault.pass_days(10);
+    let gap_until = vault.point.at.plus_ms(3 * DAY_MS);
+
+    vault.fleet.report_usage(MIRROR, Usage { gap_until: Some(gap_until), ..vault.fleet.repository(MIRROR).usage });
+
+    assert_eq!(vault.fleet.repository(MIRROR).earliest_time(), gap_until);
+}
+
+#[test]
 fn point_from_a_clock_that_is_behind_lasts_its_whole_period() {
     let mut vault = Vault::new();
     vault.point.at = Timestamp(vault.time.0 - 100 * DAY_MS);

@@ -109,7 +109,10 @@ impl Linked {
         warn!(%copy, "a mirror has lost its directory and its journals, copying it again");
         let replica = Replica { store: store.incoming(copy), ..replica };
         replica.count_incoming_files().await?;
-        replica.sync(&mut self.peer(), Mode::Follow).await?;
+        if replica.sync(&mut self.peer(), Mode::Follow).await? == Outcome::Diverged {
+            // The source has lost what an earlier attempt has copied, and will take it back.
+            replica.sync(&mut self.peer(), Mode::Join).await?;
+        }
         store.complete_incoming(copy, replica.store).await?;
         store.note_usage(copy);
         Ok(())
@@ -121,7 +124,7 @@ impl Linked {
         let guard = Arc::new(move || own.check_may_write());
         let replica = Replica::begin(self.store(), self.copy(), self.format(), limits).await;
         let peer_role = if self.pairing.role == Role::TakingBack { PeerRole::Successor } else { PeerRole::Partner };
-        Replica { guard, peer_role, retention: self.retention(), ..replica }
+        Replica { guard, peer_role, retention: self.retention(), terms: self.terms(), ..replica }
     }
 
     const fn format(&self) -> Format {
@@ -132,7 +135,6 @@ impl Linked {
         let terms = self.terms();
         Retention {
             horizon: terms.as_ref().map_or(Timestamp(0), |terms| terms.trash_horizon),
-            rules: terms.as_ref().map(|terms| terms.expiry),
             last_deletion: terms.map_or(Timestamp(0), |terms| terms.last_deletion),
             now: self.mirrors.now(),
             defers_deletions: self.pairing.defers_deletions,

@@ -38,6 +38,7 @@ impl Catalogue {
             head: None,
             deletions_began: mass_deletions.began,
             trash_snapshots: (trash_snapshots > 0).then_some(trash_snapshots),
+            gap_until: None,
         }
     }
 

@@ -44,6 +44,13 @@ impl Rules {
 }
 
 impl Format {
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Restic => "restic",
+            Self::Objects => "objects",
+        }
+    }
+
     /// `None` if the object does not belong into the catalogue.
     pub(super) fn in_catalogue(self, name: &ObjectName) -> Option<Stored> {
         Stored::parse(name).filter(|stored| self == Self::Restic && *stored != Stored::MERGE_MARKER)

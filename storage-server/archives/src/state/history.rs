@@ -64,6 +64,8 @@ pub(crate) enum Fact {
     /// An operator has accepted the loss of this [upload](Stored::upload).
     GivenUp(Stored),
     Horizon(Timestamp),
+    /// See [`History::gap_until`].
+    Gap(Timestamp),
     /// A correction has moved the times from `first` to `last`. The names of files still have them.
     Corrected {
         first: Timestamp,
@@ -81,6 +83,8 @@ pub(crate) struct History {
     pub(crate) given_up: BTreeSet<Stored>,
     /// Only objects that were deleted up to this time can have expired.
     pub(crate) horizon: Timestamp,
+    /// Objects that were deleted up to this time can have expired at a source before its mirror got them.
+    pub(crate) gap_until: Option<Timestamp>,
     /// The restore points whose objects the copy has, by their time.
     pub(crate) points: BTreeMap<Timestamp, RestorePoint>,
     /// Covers all times that were corrected.
@@ -108,7 +112,11 @@ pub(crate) enum Changed {
 /// What is recent depends on the last checkpoint.
 impl PartialEq for History {
     fn eq(&self, other: &Self) -> bool {
-        self.head == other.head && self.given_up == other.given_up && self.horizon == other.horizon && self.points == other.points
+        self.head == other.head
+            && self.given_up == other.given_up
+            && self.horizon == other.horizon
+            && self.gap_until == other.gap_until
+            && self.points == other.points
     }
 }
 
@@ -190,7 +198,11 @@ impl History {
         let corrected = self.corrected.iter().map(|times| Fact::Corrected { first: *times.start(), last: *times.end() });
         let rollbacks = self.rollbacks.iter().copied().map(Fact::Rollback);
         let points = self.points.values().copied().map(Fact::Point);
-        runs.chain(rollbacks).chain(corrected).chain(points).chain([Fact::Horizon(self.horizon)])
+        runs.chain(rollbacks)
+            .chain(corrected)
+            .chain(points)
+            .chain(self.gap_until.map(Fact::Gap))
+            .chain([Fact::Horizon(self.horizon)])
     }
 
     /// Whether the time in the name of a file can be that of a clock that was ahead.
@@ -223,6 +235,7 @@ impl History {
                 self.note_change(Changed::Upload(upload));
             }
             Fact::Horizon(horizon) => self.horizon = self.horizon.max(horizon),
+            Fact::Gap(until) => self.gap_until = self.gap_until.max(Some(until)),
             Fact::Corrected { first, last } => {
                 let (start, end) = self.corrected.take().map_or((first, last), RangeInclusive::into_inner);
                 self.corrected = Some(start.min(first)..=end.max(last));

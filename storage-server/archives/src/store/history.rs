@@ -229,6 +229,7 @@ impl LockedCopy<'_> {
             edits.push(Edit::fact(match fact {
                 Fact::Rollback(Rollback { at, to }) => Fact::Rollback(Rollback { at: correct(at), to: correct(to) }),
                 Fact::Horizon(horizon) => Fact::Horizon(horizon.min(at)),
+                Fact::Gap(until) => Fact::Gap(until.min(at)),
                 Fact::Point(point) => Fact::Point(RestorePoint { at: correct(point.at), ..point }),
                 other => other,
             }));

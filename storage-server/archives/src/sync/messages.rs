@@ -43,7 +43,8 @@ pub(crate) enum Subject {
 pub(crate) enum Operation {
     /// Data with a [`Summary`], or with none if the copy has no journal.
     Compare { caller: Head, looks_at_files: bool },
-    /// Data with an [offer](super::offer) of what the caller lacks. The copy gets a journal of this format, unless it has one.
+    /// Data with an [offer](super::offer) of what the caller lacks. The copy gets a journal, unless it has one. Only a leftover
+    /// can have another format.
     Changes { caller: Head, format: Format, wants_whole: bool },
     /// Data with an offer of the objects that have these keys.
     Find(Vec<ObjectKey>),

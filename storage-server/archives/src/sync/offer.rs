@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! damaged NAME
-//! offer <includes caller> <visible digest> <whole digest>
+//! offer <format> <includes caller> <visible digest> <whole digest>
 //! ```
 //!
 //! A whole offer has the line `history`. Any other has only the objects that have changed, and `delete` for those that are gone.
@@ -124,22 +124,25 @@ impl OfferingCopy<'_> {
         let ends = [Change::Latest(state.catalogue().latest), Change::History(Fact::Head(state.head()))];
         text.extend(locals.chain(ends).map(|change| change.line()));
         text.extend(self.damaged.iter().map(|name| line(&format!("damaged {name}"))));
-        let Summary { includes_caller, visible_digest, whole_digest, .. } = Summary::of(state, caller);
-        (text + &line(&format!("offer {includes_caller} {visible_digest} {whole_digest}"))).into_bytes()
+        let Summary { format, includes_caller, visible_digest, whole_digest, .. } = Summary::of(state, caller);
+        let format = format.name();
+        (text + &line(&format!("offer {format} {includes_caller} {visible_digest} {whole_digest}"))).into_bytes()
     }
 }
 
 impl Offer {
-    pub(super) fn parse(text: &[u8], format: Format) -> Result<Self, ClientError> {
-        Self::try_parse(text, format).ok_or_else(|| malformed("expected an offer of objects").into())
+    pub(super) fn parse(text: &[u8]) -> Result<Self, ClientError> {
+        Self::try_parse(text).ok_or_else(|| malformed("expected an offer of objects").into())
     }
 
-    fn try_parse(text: &[u8], format: Format) -> Option<Self> {
+    fn try_parse(text: &[u8]) -> Option<Self> {
         let mut facts = text.strip_suffix(b"\n")?.split(|byte| *byte == b'\n').map(fact_of);
-        let ["offer", includes_caller, visible_digest, whole_digest] = facts.next_back()??.split(' ').collect::<Vec<_>>()[..]
+        let ["offer", format, includes_caller, visible_digest, whole_digest] =
+            facts.next_back()??.split(' ').collect::<Vec<_>>()[..]
         else {
             return None;
         };
+        let format = [Format::Restic, Format::Objects].into_iter().find(|known| known.name() == format)?;
         let summary = Summary {
             format,
             head: Head::UNKNOWN,

@@ -7,12 +7,15 @@ mod objects;
 
 use std::collections::BTreeSet;
 
-use bursar_domain::{Timestamp, repository::RestorePoint};
+use bursar_domain::{
+    Hash, Timestamp,
+    repository::{RestorePoint, Terms},
+};
 use bursar_protocol::{ArchiveRefusal, ObjectInfo, ObjectKind, ObjectName};
 
 use super::{Mode, PeerRole, Retention, offer::Offer};
 use crate::{
-    merge::check_same_repository,
+    merge::{check_same_repository, conflict_name},
     state::{Change, Entry, Fact, Head, Object, Periods, Rollback, State, Stored, lost_records},
 };
 
@@ -63,6 +66,8 @@ pub(super) struct Plan {
     /// The hidden uploads that the new points need.
     pub(super) needed_by_points: Vec<Stored>,
     pub(super) ended_points: Vec<Timestamp>,
+    /// Set if the pass leaves a [gap](crate::state::History::gap_until).
+    pub(super) gap_until: Option<Timestamp>,
 }
 
 pub(super) struct Planner<'p> {
@@ -71,8 +76,10 @@ pub(super) struct Planner<'p> {
     pub(super) offer: &'p Offer,
     pub(super) mode: Mode,
     pub(super) retention: Retention,
+    pub(super) terms: Option<&'p Terms>,
     pub(super) peer_role: PeerRole,
     pub(super) is_locked: bool,
+    pub(super) is_incoming: bool,
 }
 
 impl NewObject {
@@ -110,6 +117,11 @@ impl Plan {
     fn stage(&mut self, kind: ObjectKind) -> &mut Stage {
         &mut self.additions[KINDS.iter().position(|known| *known == kind).expect("all kinds have a stage")]
     }
+}
+
+/// A copy without terms keeps all points.
+pub(super) fn keeps(terms: Option<&Terms>, point: RestorePoint) -> bool {
+    terms.is_none_or(|terms| terms.keeps(point))
 }
 
 /// Whether `own` has, or has had, each object of `other`.
@@ -181,6 +193,9 @@ impl Planner<'_> {
     /// `None` if the own copy has an object that the peer should have, but does not know.
     pub(super) fn plan(&self) -> Result<Option<Plan>, ArchiveRefusal> {
         let Self { own, offer, mode, .. } = *self;
+        if own.format() != offer.state.format() {
+            return Ok((mode == Mode::Join).then(|| self.plan_other_format()));
+        }
         if own.has_object_journal() {
             return Ok(self.plan_objects());
         }
@@ -222,11 +237,11 @@ impl Planner<'_> {
                 Mode::Follow | Mode::CatchUp => return Ok(None),
             }
         }
-        if matches!(self.peer_role, PeerRole::SealedSource | PeerRole::FormerHome) {
-            self.take_locks(&mut plan);
-        } else if offer.is_whole && !offer.state.has_lost_records() && own.has_lost_records() {
+        self.take_local_objects(&mut plan);
+        if !self.takes_over() && offer.is_whole && !offer.state.has_lost_records() && own.has_lost_records() {
             plan.removals.push(lost_records());
         }
+        plan.gap_until = self.new_gap();
         plan.history = self.history();
         Ok(Some(plan))
     }
@@ -252,7 +267,7 @@ impl Planner<'_> {
     fn new_points(&self) -> Vec<RestorePoint> {
         let own = self.own.restore_points();
         let is_wanted = |point: RestorePoint| {
-            self.mode == Mode::Replace || point.at >= self.own_horizon() || (self.offer.is_whole && self.retention.keeps(point))
+            self.mode == Mode::Replace || point.at >= self.own_horizon() || (self.offer.is_whole && keeps(self.terms, point))
         };
         self.offer.state.restore_points().into_iter().filter(|point| !own.contains(point) && is_wanted(*point)).collect()
     }
@@ -362,19 +377,59 @@ impl Planner<'_> {
         deleted.is_some() || !object.is_visible(None)
     }
 
-    fn take_locks(&self, plan: &mut Plan) {
+    /// Whether the clients of the peer continue in the own copy.
+    const fn takes_over(&self) -> bool {
+        matches!(self.peer_role, PeerRole::SealedSource | PeerRole::FormerHome)
+    }
+
+    fn take_local_objects(&self, plan: &mut Plan) {
         let Self { own, offer, mode, .. } = *self;
-        for (name, entry) in offer.state.local_objects().filter(|(name, _)| own.get(name).is_none()) {
-            let is_own_record = is_own_record(&offer.state, &name);
+        for (name, entry) in offer.state.local_objects() {
             let object = NewObject::of(name, entry, None);
-            // Any other lost object must become damage, so that its loss is noticed.
-            if mode == Mode::Replace || !is_own_record || !self.is_lost(&object) {
+            if !is_own_record(&offer.state, &object.name) {
+                self.add_merged(plan, object, false);
+            } else if self.takes_over() && own.get(&object.name).is_none() && (mode == Mode::Replace || !self.is_lost(&object)) {
                 self.add_to(plan.stage(ObjectKind::Locks), object);
             }
         }
-        if mode == Mode::Replace {
+        if self.peer_role == PeerRole::SealedSource {
             plan.removals.extend(own.local_objects().map(|(name, _)| name).filter(|name| offer.state.get(name).is_none()));
         }
+    }
+
+    /// The files of the peer become objects, without their history.
+    fn plan_other_format(&self) -> Plan {
+        let peer = &self.offer.state;
+        let mut plan = Plan::default();
+        for (name, entry) in peer.objects() {
+            let file = Stored::parse(&name);
+            let is_lock = peer.has_restic_journal() && file.is_some_and(Stored::is_lock);
+            let is_reserved = self.own.has_restic_journal() && (file.is_some() || name == lost_records());
+            if !is_lock {
+                self.add_merged(&mut plan, NewObject::of(name, entry, None), is_reserved);
+            }
+        }
+        plan
+    }
+
+    /// Adds an object from an archive of the other format. It gets its conflict name if its own has other contents, or
+    /// `is_reserved`. A loss becomes damage only if the peer is about to be deleted.
+    fn add_merged(&self, plan: &mut Plan, mut object: NewObject, is_reserved: bool) {
+        if is_reserved || self.own.get(&object.name).is_some_and(|own| own.contradicts(object.entry)) {
+            let Entry { size, hash } = object.entry;
+            object.conflict_name =
+                Some(conflict_name(&ObjectInfo { name: object.name.clone(), size, hash: hash.unwrap_or(Hash::ZERO) }));
+        }
+        if self.own.get(object.own_name()).is_none() && (self.takes_over() || !self.is_lost(&object)) {
+            self.add_to(plan.stage(ObjectKind::Data), object);
+        }
+    }
+
+    /// The horizon of a source, if that has passed a change which its mirror lacks.
+    fn new_gap(&self) -> Option<Timestamp> {
+        let peer = &self.offer.state;
+        let known_until = if self.is_incoming { Timestamp(0) } else { self.own.catalogue().latest };
+        Some(peer.horizon().min(peer.catalogue().latest)).filter(|horizon| self.mode == Mode::Follow && *horizon > known_until)
     }
 
     /// The last changes of a pass.
@@ -389,6 +444,9 @@ impl Planner<'_> {
             facts.retain(|fact| !matches!(fact, Fact::GivenUp(upload) if has_object(upload)));
         } else {
             let own_horizon = if mode == Mode::Replace { Timestamp(0) } else { self.own_horizon() };
+            // The source can have corrected a horizon in the future.
+            let own_gap = own.gap_until().min(Some(peer.catalogue().latest)).filter(|_| mode != Mode::Replace);
+            facts.extend(own_gap.max(self.new_gap()).map(Fact::Gap));
             facts.extend([Fact::Horizon(own_horizon), Fact::Head(peer.head())]);
             changes.push(Change::Latest(peer.catalogue().latest));
         }

@@ -110,7 +110,7 @@ impl Replica<'_> {
             }
             Format::Objects => Operation::FindObjects(damaged.iter().map(|(name, entry)| (name.clone(), entry.hash)).collect()),
         };
-        Ok(Offer::parse(&peer.request(operation).await?, self.format)?)
+        Ok(Offer::parse(&peer.request(operation).await?)?)
     }
 
     async fn replace(&self, peer: &mut Peer, sources: Vec<(ObjectInfo, Arrival)>) -> Result<RepairRound, SyncError> {

@@ -50,8 +50,7 @@ impl Served {
             LeftoverKind::Incoming { .. } => self.store.incoming(self.copy),
             LeftoverKind::Vanished(mut state) => {
                 if let Operation::Changes { format, .. } = operation {
-                    state = state.files_as(format).map_or(state, Box::new);
-                    state.start_history(format);
+                    state.start_history(state.format_beside(format));
                 }
                 let damaged = state.objects().map(|(name, _)| name).collect();
                 return describe(&OfferingCopy { state: &state, damaged }, &operation);
@@ -66,19 +65,8 @@ impl Served {
         let subject = self.subject;
         store
             .in_copy(self.copy, move |copy| {
-                if copy.state().has_journal() && copy.has_replaced_file() {
-                    copy.audit()?;
-                }
-                // In a history that a restore of the authority has lost, a device can have had an archive of the other format.
-                let in_other_format = match (subject, &operation) {
-                    (Subject::Leftover { .. }, Operation::Changes { format, .. }) => copy.state().files_as(*format),
-                    _ => None,
-                };
-                if in_other_format.is_none() {
-                    prepare(copy, subject, &operation)?;
-                }
-                let state = in_other_format.as_ref().unwrap_or(copy.state());
-                Ok(describe(&OfferingCopy { state, damaged: copy.damaged_names() }, &operation)?)
+                prepare(copy, subject, &operation)?;
+                Ok(describe(&OfferingCopy { state: copy.state(), damaged: copy.damaged_names() }, &operation)?)
             })
             .await
     }
@@ -123,9 +111,15 @@ impl Served {
     }
 }
 
-/// The caller relies on the head, so that must be durable.
+/// The caller relies on the head, so that must be durable, and must be the one on the disk.
 fn prepare(copy: &mut LockedCopy<'_>, subject: Subject, operation: &Operation) -> Result<(), StoreError> {
-    if let Operation::Changes { format, .. } = *operation {
+    if copy.state().has_journal() && copy.has_replaced_file() {
+        copy.audit()?;
+    }
+    if let Operation::Changes { mut format, .. } = *operation {
+        if matches!(subject, Subject::Leftover { .. }) {
+            format = copy.state().format_beside(format);
+        }
         copy.start_journal(format, Timestamp(0))?;
         // The caller takes what the copy shows for its position. A move takes the head as it is, and a merge goes by the objects of
         // a leftover that has none.

@@ -55,5 +55,7 @@ pub(super) async fn run(
         ArchiveFate::Deleted => info!(%id, copy = %leftover.copy, "deleting a leftover of a deleted archive"),
         ArchiveFate::Lost => return Err("keeping the leftover, because the home is lost".into()),
     }
+    // With its link, a mirror would get a new directory.
+    archives.stores.links.remove(leftover.copy).await?;
     Ok(local.store.delete(leftover.copy).await?)
 }

@@ -67,7 +67,12 @@ impl ArchiveStore {
     pub async fn usage(&self, terms: &Terms) -> Result<Usage, ArchiveRefusal> {
         self.read_under(terms, |copy, terms| {
             let usage = copy.catalogue().usage(&copy.state().expiry(terms), terms.accepted_until, copy.state().horizon());
-            Usage { head: copy.durable_head(), needed_quota: copy.session.needed_quota, ..usage }
+            Usage {
+                head: copy.durable_head(),
+                gap_until: copy.state().gap_until(),
+                needed_quota: copy.session.needed_quota,
+                ..usage
+            }
         })
         .await
     }

@@ -6,6 +6,7 @@ mod large;
 mod losses;
 mod released;
 mod restore_points;
+mod two_formats;
 mod work;
 
 use std::os::unix::fs::MetadataExt;

@@ -1,9 +1,9 @@
 //! Repositories with a journal, in the situations that the model test of the simulator does not create.
 
-use bursar_archives::{Entry, Pair, Source, export, merge, read_back};
+use bursar_archives::{Entry, export};
 use bursar_domain::{archive::Damage, archive_move::Progress, repository::Correction};
 use bursar_net::{DiskVolumes, Volumes};
-use bursar_protocol::{Access as TicketAccess, MergeTerms};
+use bursar_protocol::Access as TicketAccess;
 use tempfile::TempDir;
 
 use super::*;
@@ -169,45 +169,33 @@ async fn mirror_without_its_directory_gets_the_trash_again() {
     assert_eq!(objects(&sites.mirror).len(), 2);
 }
 
-/// A repository with a pack and a lock, and on another server an archive of the format `objects`.
-async fn copies_of_two_formats() -> [Server; 2] {
-    let repository = with_journals().await.source;
-    put(&repository, Data, "pack", 10).await;
-    put(&repository, Locks, "lock", 10).await;
-    let archive = repository.start_other(ROUTE.to).await;
-    archive.disk.store.create(archive.home()).await.unwrap();
-    archive.allow_journals();
-    archive.put("journal", 10).await.unwrap();
-    [repository, archive]
+async fn gap_of(server: &Server) -> Option<Timestamp> {
+    server.disk.store.usage(&server.terms.of_copy(server.home()).unwrap()).await.unwrap().gap_until
 }
 
-async fn merge_twice(pair: Pair, leftover: &Server, home: &Server) {
-    let terms = MergeTerms { fence: generation(20), reserve_percent: 0 };
-    for _repetition in 0..2 {
-        merge(pair, terms, Source::Local(home.disk.store.clone()), &leftover.disk.store).await.unwrap();
+#[tokio::test(start_paused = true)]
+async fn mirror_reports_the_past_that_it_has_lost() {
+    for loses_directory in [false, true] {
+        let mut sites = with_journals().await;
+        mirror(&sites).await;
+        let earlier = sites.mirror.disk.snapshot();
+        delete(&sites.source, put(&sites.source, Index, "deleted", 10).await).await;
+        let deleted = sites.source.clock.now();
+        mirror(&sites).await;
+        empty_trash(&sites.source).await;
+        mirror(&sites).await;
+        assert_eq!(gap_of(&sites.mirror).await, None);
+
+        sites.mirror.disk.roll_back(&earlier);
+        if loses_directory {
+            fs::remove_dir_all(sites.mirror.disk.path(&MIRROR.copy.to_string())).unwrap();
+        }
+        lose_duplicate_inventories(&mut sites.mirror);
+        mirror(&sites).await;
+
+        sites.mirror.restart();
+        assert_eq!(gap_of(&sites.mirror).await, Some(deleted));
     }
-    read_back(pair, Source::Local(home.disk.store.clone()), &leftover.disk.store).await.unwrap();
-}
-
-#[tokio::test(start_paused = true)]
-async fn merge_into_a_repository_keeps_objects_of_the_other_format() {
-    let [repository, archive] = copies_of_two_formats().await;
-
-    merge_twice(Pair { id: MOVE, leftover: ROUTE.to, home: HOME }, &archive, &repository).await;
-
-    assert_eq!(repository.get("journal", ByteRange::ALL).await.unwrap(), object("journal", 10).1);
-    assert_eq!(listed(&repository).await.len(), 1);
-}
-
-#[tokio::test(start_paused = true)]
-async fn merge_into_the_other_format_keeps_the_files_of_a_repository() {
-    let [repository, archive] = copies_of_two_formats().await;
-
-    merge_twice(Pair { id: MOVE, leftover: HOME, home: ROUTE.to }, &repository, &archive).await;
-
-    let pack = objects(&repository).remove(0);
-    assert_eq!(objects(&archive), [&pack, "journal"]);
-    assert_eq!(archive.get(&pack, ByteRange::ALL).await.unwrap(), object("pack", 10).1);
 }
 
 #[tokio::test(start_paused = true)]
