@@ -38,7 +38,30 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 type Query = (ServerRequest, oneshot::Sender<ServerResponse>);
 
 /// The requests that wait for the [`Reporter`].
-pub(in crate::member) struct Queries(mpsc::Receiver<Query>);
+pub(in crate::member) struct Queries {
+    receiver: mpsc::Receiver<Query>,
+    was_last_turn: bool,
+}
+
+enum Turn {
+    Query(Query),
+    Batch(Vec<Report>),
+}
+
+impl Queries {
+    /// Queries and batches take turns. The clients of a repository that is being rebuilt ask for its home without a pause, and only a
+    /// report ends that. Cancel safe.
+    async fn next_turn(&mut self, reports: &Reports) -> Turn {
+        let yields = self.was_last_turn && !reports.unsent().is_empty();
+        let turn = tokio::select! {
+            biased;
+            Some(query) = self.receiver.recv(), if !yields => Turn::Query(query),
+            batch = reports.next_batch() => Turn::Batch(batch),
+        };
+        self.was_last_turn = matches!(turn, Turn::Query(_));
+        turn
+    }
+}
 
 /// The input of the [`Reporter`].
 pub(in crate::member) struct Reports {
@@ -108,7 +131,7 @@ impl Subject {
 impl Reports {
     pub(in crate::member) fn new() -> (Arc<Self>, Queries) {
         let (queries, receiver) = mpsc::channel(1);
-        (Arc::new(Self { unsent: Mutex::default(), queued: Notify::new(), queries }), Queries(receiver))
+        (Arc::new(Self { unsent: Mutex::default(), queued: Notify::new(), queries }), Queries { receiver, was_last_turn: false })
     }
 
     /// Replaces an unsent report of the same subject. Summaries of access and of repairs are added up instead.
@@ -261,7 +284,7 @@ fn request_id(entropy: &dyn Entropy) -> String {
 /// Has a connection to the authority only while there is something to send.
 pub(in crate::member) struct Reporter {
     reports: Arc<Reports>,
-    queries: mpsc::Receiver<Query>,
+    queries: Queries,
     search: Search,
     heartbeat_answers: watch::Receiver<HeartbeatAnswer>,
     entropy: Arc<dyn Entropy>,
@@ -271,7 +294,7 @@ pub(in crate::member) struct Reporter {
 impl Reporter {
     pub(in crate::member) fn new(
         reports: Arc<Reports>,
-        Queries(queries): Queries,
+        queries: Queries,
         search: Search,
         heartbeat_answers: watch::Receiver<HeartbeatAnswer>,
         entropy: Arc<dyn Entropy>,
@@ -283,8 +306,10 @@ impl Reporter {
         loop {
             tokio::select! {
                 biased;
-                Some((request, answer)) = self.queries.recv() => drop(answer.send(self.call(&request).await)),
-                batch = self.reports.next_batch() => self.send(batch).await,
+                turn = self.queries.next_turn(&self.reports) => match turn {
+                    Turn::Query((request, answer)) => drop(answer.send(self.call(&request).await)),
+                    Turn::Batch(batch) => self.send(batch).await,
+                },
                 () = sleep(IDLE_TIMEOUT), if self.connection.is_some() => self.connection = None,
             }
         }
@@ -324,5 +349,23 @@ impl Reporter {
             debug!(error, "request about archives failed, trying another node");
             self.search.record_error(error);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn constant_queries_and_reports_take_turns() {
+        let (reports, mut queries) = Reports::new();
+        let mut are_queries = Vec::new();
+        for _ in 0..4 {
+            let query = (ServerRequest::RepositoryHome(RepositoryName([1; 16])), oneshot::channel().0);
+            let _unless_one_waits = reports.queries.try_send(query);
+            reports.queue(Report::DroppedStorePoints(Vec::new()));
+            are_queries.push(matches!(queries.next_turn(&reports).await, Turn::Query(_)));
+        }
+        assert_eq!(are_queries, [true, false, true, false]);
     }
 }
