@@ -187,9 +187,7 @@ impl Invariants {
             // A pass soon ends what is wrong in a mirror.
             mirrors::check_validity(self.journals.state(), fleet, backups)?;
             if reads_disks {
-                self.mirrored_objects.check_new(self.journals.state(), fleet, backups)?;
-                archives::check_new(self.journals.state(), fleet, backups)?;
-                repositories::check_new(self.journals.state(), fleet, &backups.repositories)?;
+                self.check_disks(fleet, backups)?;
             }
             // Merges delete leftovers without a delay, and are exempt from quotas.
             if !backups.has_emergencies {
@@ -202,6 +200,22 @@ impl Invariants {
             fleet.register_authority_key(self.journals.state());
         }
         leaks::check_new(&fleet.secrets)
+    }
+
+    /// A leader can stop before its newest records are compared. A server may have carried them out, so the disks are then judged
+    /// at the next check that has those records.
+    fn check_disks(&mut self, fleet: &Fleet, backups: &Backups) -> Result<(), InvariantViolation> {
+        let state = self.journals.state();
+        let is_ahead = |server| {
+            let position = fleet.stored_projection(server).ok().flatten().map(|saved| saved.position);
+            position.is_some_and(|position| position.epoch == state.epoch() && position.revision > state.revision())
+        };
+        if fleet.leader().is_none() && fleet.planned_servers(state).any(|server| is_ahead(server.id)) {
+            return Ok(());
+        }
+        self.mirrored_objects.check_new(state, fleet, backups)?;
+        archives::check_new(state, fleet, backups)?;
+        repositories::check_new(state, fleet, &backups.repositories)
     }
 
     /// Checks that the leader stays while nothing disturbs it, and is replaced in time otherwise.

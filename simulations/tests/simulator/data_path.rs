@@ -137,6 +137,20 @@ fn leftover_repairs_what_a_merge_could_not_read() {
 }
 
 #[test]
+fn mirror_without_a_journal_knows_its_objects_after_a_power_loss() {
+    let loss = Step::Damage(Side::Mirror, Object::Index, Harm::Remove);
+    check("new", History::of([Step::BeforeUpgrade, PUT, Step::Sync, loss, Step::PowerLoss, Step::Promote]));
+    let deletion = [Step::BeforeUpgrade, PUT, Step::Sync, DELETE, Step::Sync];
+    check("in the trash", History::of(deletion.into_iter().chain([loss, Step::PowerLoss, Step::Promote])));
+}
+
+#[test]
+fn merge_of_an_empty_home_is_no_change() {
+    let first_merge = [Step::Promote, PUT, Step::Sync, Step::MergeFormerHome];
+    check("ancestor", History::of(first_merge.into_iter().chain([Step::Promote, DELETE, Step::MergeFormerHome])));
+}
+
+#[test]
 fn mirror_learns_of_a_lost_object_whose_hash_is_unknown() {
     let damage = Step::Damage(Side::Home, Object::Index, Harm::FlipHeader);
     check("lost", History::of([PUT, damage, Step::Promote, Step::MergeFormerHome, Step::Sync]));

@@ -203,6 +203,11 @@ impl State {
         self.history()?.gap_until
     }
 
+    /// See [`History::synced_until`]. The objects of a sync arrive in any order, so the latest change tells it only between two.
+    pub(crate) fn synced_until(&self) -> Timestamp {
+        self.history().and_then(|history| history.synced_until).unwrap_or(self.catalogue.latest)
+    }
+
     /// All that the copy has, the oldest first. Its destination may not keep all of them.
     pub(crate) fn restore_points(&self) -> Vec<RestorePoint> {
         self.history().into_iter().flat_map(|history| history.points.values()).copied().collect()

@@ -135,7 +135,7 @@ pub(crate) struct Replica<'r> {
     pub(crate) format: Format,
     pub(crate) limits: Limits,
     pub(crate) retention: Retention,
-    /// They say for which restore points before the horizon the objects are fetched. `None` for all.
+    /// The terms that select the restore points before the horizon whose objects are fetched. `None` for all points.
     pub(crate) terms: Option<Arc<Terms>>,
     pub(crate) peer_role: PeerRole,
     /// Runs with the lock of the copy, before each change.
@@ -362,7 +362,6 @@ impl Replica<'_> {
                 terms: terms.as_deref(),
                 peer_role,
                 is_locked: retention.is_locked(own),
-                is_incoming: copy.store.is_incoming(),
             };
             let Some(plan) = planner.plan()? else { return Ok(None) };
             copy.session.arriving_points.clone_from(&plan.new_points);
@@ -415,9 +414,11 @@ impl Replica<'_> {
                 return Err(Code::TooManyObjects.because(detail).into());
             }
             // Before the first file, so that no audit takes that for the put of a client.
-            let head = (baseline.mode != Mode::Join && partial != baseline.head).then_some(Fact::Head(partial));
-            // The next attempt could not tell the gap any more.
-            Ok(head.into_iter().chain(gap_until.map(Fact::Gap)).map(Edit::fact).collect())
+            let mut facts = Vec::from_iter(gap_until.map(Fact::Gap));
+            if baseline.mode != Mode::Join && partial != baseline.head {
+                facts.extend([Fact::Head(partial), Fact::Synced(copy.state().synced_until())]);
+            }
+            Ok(facts.into_iter().map(Edit::fact).collect())
         };
         let damaged = std::mem::take(&mut plan.damaged_removals);
         if plan.has_additions() || !damaged.is_empty() || (self.format == Format::Objects && !plan.removals.is_empty()) {
@@ -525,7 +526,19 @@ fn finish(copy: &mut LockedCopy<'_>, plan: Plan, mut baseline: Baseline, retenti
     if plan.needed_by_points.iter().any(|upload| copy.catalogue().counterpart(*upload).is_none()) {
         return Err(changed().into());
     }
-    let Plan { endings, removals, losses, history, hides_objects, damaged_at_peer, new_points, ended_points, .. } = plan;
+    let Plan {
+        endings,
+        removals,
+        losses,
+        history,
+        hides_objects,
+        damaged_at_peer,
+        new_points,
+        ended_points,
+        gap_until,
+        peer_latest,
+        ..
+    } = plan;
     if hides_objects && baseline.mode != Mode::Replace {
         let is_locked = retention.is_locked(copy.state());
         if baseline.mode == Mode::Join && (is_locked || baseline.has_other_changes) {
@@ -541,6 +554,11 @@ fn finish(copy: &mut LockedCopy<'_>, plan: Plan, mut baseline: Baseline, retenti
         let lacks_objects =
             damaged.any(|it| it.is_visible(None) && damaged_at_peer.contains(&it.file.upload()) && !has_intact_twin(it));
         if is_locked || retention.defers_deletions || (lacks_objects && baseline.mode != Mode::Join) {
+            // The peer can let these deletions expire meanwhile, which leaves no gap.
+            if baseline.mode != Mode::Join && copy.state().synced_until() < peer_latest {
+                let facts = gap_until.map(Fact::Gap).into_iter().chain([Fact::Synced(peer_latest)]);
+                copy.commit(facts.map(Edit::fact).collect())?;
+            }
             return Ok(Outcome::Deferred);
         }
     }

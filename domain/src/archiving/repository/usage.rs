@@ -45,7 +45,7 @@ pub struct Usage {
     /// The snapshots that only the trash has. `None` if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trash_snapshots: Option<u64>,
-    /// Objects that were deleted up to this time can have expired at the source before this copy got them.
+    /// Objects that were deleted up to this time can have expired in another copy before this one got them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gap_until: Option<Timestamp>,
 }

@@ -47,6 +47,8 @@ struct Run {
     is_before_upgrade: bool,
     /// The objects for which the model does not predict the current step. It takes over what the device sees.
     left_open: Objects,
+    /// What a merge has hidden since the horizon last moved. It gets a delay of its own, however old its deletion is.
+    hidden_by_merge: Objects,
     /// A second result that the current step may have.
     alternative: Option<Model>,
 }
@@ -56,13 +58,15 @@ struct Mirror {
     model: Model,
     /// Whether the home has changed since.
     is_behind: bool,
+    /// Whether it has had a pass. That gives even an empty home a position, which a new mirror lacks.
+    has_followed: bool,
     /// `false` while it has only what it got before the upgrade.
     has_history: bool,
 }
 
 impl Mirror {
-    fn new(home: &Model) -> Self {
-        Self { model: Model::empty(home.horizon), is_behind: true, has_history: true }
+    fn new(home: &Model, is_behind: bool) -> Self {
+        Self { model: Model::empty(home.horizon), is_behind, has_followed: false, has_history: true }
     }
 }
 
@@ -88,13 +92,14 @@ impl Run {
         let model = Model::empty(0);
         Self {
             fleet: Fleet::start(weeks).await,
-            mirror: Mirror::new(&model),
+            mirror: Mirror::new(&model, false),
             model,
             risks: Risks::default(),
             former_home: None,
             saved_disk: None,
             is_before_upgrade: false,
             left_open: Objects::NONE,
+            hidden_by_merge: Objects::NONE,
             alternative: None,
         }
     }
@@ -301,6 +306,9 @@ impl Run {
 
     async fn expire_trash(&mut self, until: Moment) -> Verdict {
         let until = self.model.reachable(until).unwrap_or(self.model.horizon);
+        if until > self.model.horizon {
+            self.hidden_by_merge = Objects::NONE;
+        }
         self.model.horizon = until;
         self.fleet.home.horizon = until;
         let before = self.fleet.intact_objects(Side::Home);
@@ -325,7 +333,8 @@ impl Run {
     async fn promote(&mut self) -> Verdict {
         let location = self.fleet.promote();
         let promoted = self.mirror.model.clone().replacing(&self.model);
-        let successor = std::mem::replace(&mut self.mirror, Mirror::new(&promoted));
+        let new_mirror = Mirror::new(&promoted, self.mirror.has_followed);
+        let successor = std::mem::replace(&mut self.mirror, new_mirror);
         let model = std::mem::replace(&mut self.model, promoted);
         // The mirror can have repaired an object from a later upload, before it learned that the home has given it up.
         self.left_open = self.model.given_up;
@@ -341,7 +350,9 @@ impl Run {
             self.left_open = Objects::ALL;
         }
         if former.successor.is_behind || !former.successor.has_history {
+            let before = self.model.visible;
             self.take_from(&former);
+            self.hidden_by_merge |= before - self.model.visible;
         }
         self.deliver_terms(Side::Home).await?;
         self.repeat(async |fleet| fleet.merge(former.location).await).await?;

@@ -66,6 +66,8 @@ pub(crate) enum Fact {
     Horizon(Timestamp),
     /// See [`History::gap_until`].
     Gap(Timestamp),
+    /// See [`History::synced_until`].
+    Synced(Timestamp),
     /// A correction has moved the times from `first` to `last`. The names of files still have them.
     Corrected {
         first: Timestamp,
@@ -81,10 +83,12 @@ pub(crate) struct History {
     pub(crate) head: Head,
     pub(crate) rollbacks: BTreeSet<Rollback>,
     pub(crate) given_up: BTreeSet<Stored>,
-    /// Only objects that were deleted up to this time can have expired.
+    /// Only objects that were deleted up to this time can have expired, here or in a copy that this one has followed.
     pub(crate) horizon: Timestamp,
-    /// Objects that were deleted up to this time can have expired at a source before its mirror got them.
+    /// This copy can lack objects that were deleted up to this time. They have expired here, or at a peer before it got them.
     pub(crate) gap_until: Option<Timestamp>,
+    /// While a sync has not ended: this copy has got all objects that the peer had stored up to this time.
+    pub(crate) synced_until: Option<Timestamp>,
     /// The restore points whose objects the copy has, by their time.
     pub(crate) points: BTreeMap<Timestamp, RestorePoint>,
     /// Covers all times that were corrected.
@@ -198,11 +202,8 @@ impl History {
         let corrected = self.corrected.iter().map(|times| Fact::Corrected { first: *times.start(), last: *times.end() });
         let rollbacks = self.rollbacks.iter().copied().map(Fact::Rollback);
         let points = self.points.values().copied().map(Fact::Point);
-        runs.chain(rollbacks)
-            .chain(corrected)
-            .chain(points)
-            .chain(self.gap_until.map(Fact::Gap))
-            .chain([Fact::Horizon(self.horizon)])
+        let own = self.gap_until.map(Fact::Gap).into_iter().chain(self.synced_until.map(Fact::Synced));
+        runs.chain(rollbacks).chain(corrected).chain(points).chain(own).chain([Fact::Horizon(self.horizon)])
     }
 
     /// Whether the time in the name of a file can be that of a clock that was ahead.
@@ -236,6 +237,7 @@ impl History {
             }
             Fact::Horizon(horizon) => self.horizon = self.horizon.max(horizon),
             Fact::Gap(until) => self.gap_until = self.gap_until.max(Some(until)),
+            Fact::Synced(until) => self.synced_until = Some(until),
             Fact::Corrected { first, last } => {
                 let (start, end) = self.corrected.take().map_or((first, last), RangeInclusive::into_inner);
                 self.corrected = Some(start.min(first)..=end.max(last));
@@ -253,6 +255,10 @@ impl History {
 
     fn move_to(&mut self, head: Head) {
         let former = std::mem::replace(&mut self.head, head);
+        // A checkpoint has its head last.
+        if head.is_settled() && former != Head::UNKNOWN {
+            self.synced_until = None;
+        }
         if let Some(position) = head.position {
             self.extend_run(position.run, position.number);
         }

@@ -148,7 +148,9 @@ impl LockedCopy<'_> {
         // A sync can have brought one back since it was chosen.
         names.retain(|name| self.catalogue().named(name).is_some_and(|object| expiry.may_remove(object)));
         let ended = self.state.restore_points().into_iter().filter(|point| !expiry.has_state_at(point.at));
-        self.remove_noting(names, ended.map(|point| Fact::PointEnded(point.at)).chain([Fact::Horizon(expiry.horizon)]).collect())
+        let mut facts = Vec::from_iter(ended.map(|point| Fact::PointEnded(point.at)));
+        facts.extend([Fact::Horizon(expiry.horizon), Fact::Gap(expiry.horizon)]);
+        self.remove_noting(names, facts)
     }
 
     /// The facts tell other copies why the objects are absent.

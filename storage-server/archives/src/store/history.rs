@@ -114,6 +114,9 @@ impl LockedCopy<'_> {
         self.compare_files()?;
         self.state.start_history(format);
         self.state.apply(&Change::History(Fact::Horizon(horizon)));
+        if horizon > Timestamp(0) {
+            self.state.apply(&Change::History(Fact::Gap(horizon)));
+        }
         self.writer.tails = [None; 2];
         self.make_journal_durable().inspect_err(|_| self.is_state_current = false)?;
         if self.state.len() > 0 {

@@ -262,9 +262,14 @@ impl LockedCopy<'_> {
     /// Call it before another copy learns the head.
     pub(crate) fn make_journal_durable(&mut self) -> io::Result<()> {
         if self.state.has_journal() && mem::take(&mut self.writer.has_unsynced_batches) {
-            Inventories::of(self.store, self.id, Some(&*self.folder)).sync(&self.state, &mut self.writer.tails);
+            self.sync_inventory();
         }
         self.rewrite_outdated_journal()
+    }
+
+    /// Does not leave the records of new objects to the writeback.
+    pub(crate) fn sync_inventory(&mut self) {
+        Inventories::of(self.store, self.id, Some(&*self.folder)).sync(&self.state, &mut self.writer.tails);
     }
 
     /// After an error, the state can be ahead of both files. No client and no other copy may rely on it until one has caught up.

@@ -68,6 +68,8 @@ pub(super) struct Plan {
     pub(super) ended_points: Vec<Timestamp>,
     /// Set if the pass leaves a [gap](crate::state::History::gap_until).
     pub(super) gap_until: Option<Timestamp>,
+    /// The time of the last change at the peer.
+    pub(super) peer_latest: Timestamp,
 }
 
 pub(super) struct Planner<'p> {
@@ -79,7 +81,6 @@ pub(super) struct Planner<'p> {
     pub(super) terms: Option<&'p Terms>,
     pub(super) peer_role: PeerRole,
     pub(super) is_locked: bool,
-    pub(super) is_incoming: bool,
 }
 
 impl NewObject {
@@ -242,6 +243,7 @@ impl Planner<'_> {
             plan.removals.push(lost_records());
         }
         plan.gap_until = self.new_gap();
+        plan.peer_latest = offer.state.catalogue().latest;
         plan.history = self.history();
         Ok(Some(plan))
     }
@@ -425,11 +427,21 @@ impl Planner<'_> {
         }
     }
 
-    /// The horizon of a source, if that has passed a change which its mirror lacks.
+    /// The gap of the peer, if that has passed a change which the own copy lacks.
     fn new_gap(&self) -> Option<Timestamp> {
-        let peer = &self.offer.state;
-        let known_until = if self.is_incoming { Timestamp(0) } else { self.own.catalogue().latest };
-        Some(peer.horizon().min(peer.catalogue().latest)).filter(|horizon| self.mode == Mode::Follow && *horizon > known_until)
+        let Self { own, offer, mode, .. } = *self;
+        let of_peer = offer.state.gap_until()?.min(offer.state.catalogue().latest);
+        let known_until = match mode {
+            Mode::Follow | Mode::CatchUp => own.synced_until(),
+            // The two have diverged after the newest object that both have.
+            Mode::Join if self.peer_role == PeerRole::Partner => {
+                let common = shared(own).filter(|object| offer.state.catalogue().counterpart(object.file).is_some());
+                common.map(Object::arrived).max().unwrap_or_default()
+            }
+            // After a promotion, the ledger knows the gap. A move takes that of its source.
+            Mode::Join | Mode::Replace => return None,
+        };
+        (of_peer > known_until).then_some(of_peer)
     }
 
     /// The last changes of a pass.
@@ -437,7 +449,12 @@ impl Planner<'_> {
         let Self { own, offer, mode, .. } = *self;
         let peer = &offer.state;
         let mut facts = Vec::from_iter(offer.is_whole.then_some(Fact::Reset));
-        facts.extend(offer.history().facts().filter(|fact| !matches!(fact, Fact::Point(_))));
+        facts.extend(offer.history().facts().filter(|fact| match fact {
+            Fact::Point(_) => false,
+            Fact::Gap(_) | Fact::Synced(_) => mode == Mode::Replace,
+            _ => true,
+        }));
+        facts.extend(self.new_gap().map(Fact::Gap));
         let mut changes = Vec::new();
         if mode == Mode::Join {
             let has_object = |upload: &Stored| [own, peer].iter().any(|state| state.catalogue().counterpart(*upload).is_some());
@@ -446,7 +463,7 @@ impl Planner<'_> {
             let own_horizon = if mode == Mode::Replace { Timestamp(0) } else { self.own_horizon() };
             // The source can have corrected a horizon in the future.
             let own_gap = own.gap_until().min(Some(peer.catalogue().latest)).filter(|_| mode != Mode::Replace);
-            facts.extend(own_gap.max(self.new_gap()).map(Fact::Gap));
+            facts.extend(own_gap.map(Fact::Gap));
             facts.extend([Fact::Horizon(own_horizon), Fact::Head(peer.head())]);
             changes.push(Change::Latest(peer.catalogue().latest));
         }

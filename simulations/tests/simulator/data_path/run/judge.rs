@@ -57,7 +57,8 @@ impl Run {
     }
 
     async fn compare_mirror(&mut self) -> Verdict {
-        self.mirror = Mirror { model: self.model.clone(), is_behind: false, has_history: self.fleet.keeps_journals };
+        self.mirror =
+            Mirror { model: self.model.clone(), is_behind: false, has_followed: true, has_history: self.fleet.keeps_journals };
         let seen = self.list(Side::Mirror, Client::Restore).await?;
         if seen == self.model.visible { Ok(()) } else { Err(format!("the mirror shows {seen:?}, not {:?}", self.model.visible)) }
     }
@@ -81,7 +82,7 @@ impl Run {
     }
 
     fn check_space_is_freed(&self) -> Verdict {
-        let surplus = self.fleet.intact_objects(Side::Home) - self.model.needed() - self.model.given_up;
+        let surplus = self.fleet.intact_objects(Side::Home) - self.model.needed() - self.model.given_up - self.hidden_by_merge;
         if surplus.is_empty() { Ok(()) } else { Err(format!("the home keeps {surplus:?}")) }
     }
 

@@ -55,6 +55,16 @@ impl Pull {
 
     /// A pass of the mirror.
     pub(crate) async fn follow(mut self) -> Result<Comparison, ClientError> {
+        let comparison = self.add_and_delete().await?;
+        // The source counts the objects as mirrored from now on, so the loss of a file must be noticed.
+        let sync = move |copy: &mut LockedCopy<'_>| {
+            copy.sync_inventory();
+            Ok(comparison)
+        };
+        Ok(self.own.store().in_copy(self.own.copy(), sync).await?)
+    }
+
+    async fn add_and_delete(&mut self) -> Result<Comparison, ClientError> {
         let plan = self.plan(Direction::Follow);
         if plan.has_surplus {
             check_same_repository(&self.listing.intact, &self.other.intact)?;

@@ -67,12 +67,8 @@ impl ArchiveStore {
     pub async fn usage(&self, terms: &Terms) -> Result<Usage, ArchiveRefusal> {
         self.read_under(terms, |copy, terms| {
             let usage = copy.catalogue().usage(&copy.state().expiry(terms), terms.accepted_until, copy.state().horizon());
-            Usage {
-                head: copy.durable_head(),
-                gap_until: copy.state().gap_until(),
-                needed_quota: copy.session.needed_quota,
-                ..usage
-            }
+            let gap_until = copy.state().gap_until().filter(|until| *until > terms.trash_horizon);
+            Usage { head: copy.durable_head(), gap_until, needed_quota: copy.session.needed_quota, ..usage }
         })
         .await
     }

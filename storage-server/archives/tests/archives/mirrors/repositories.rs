@@ -1,6 +1,7 @@
 //! The mirror of a restic repository.
 
 mod damaged_trash;
+mod gaps;
 mod journals;
 mod large;
 mod losses;

@@ -169,35 +169,6 @@ async fn mirror_without_its_directory_gets_the_trash_again() {
     assert_eq!(objects(&sites.mirror).len(), 2);
 }
 
-async fn gap_of(server: &Server) -> Option<Timestamp> {
-    server.disk.store.usage(&server.terms.of_copy(server.home()).unwrap()).await.unwrap().gap_until
-}
-
-#[tokio::test(start_paused = true)]
-async fn mirror_reports_the_past_that_it_has_lost() {
-    for loses_directory in [false, true] {
-        let mut sites = with_journals().await;
-        mirror(&sites).await;
-        let earlier = sites.mirror.disk.snapshot();
-        delete(&sites.source, put(&sites.source, Index, "deleted", 10).await).await;
-        let deleted = sites.source.clock.now();
-        mirror(&sites).await;
-        empty_trash(&sites.source).await;
-        mirror(&sites).await;
-        assert_eq!(gap_of(&sites.mirror).await, None);
-
-        sites.mirror.disk.roll_back(&earlier);
-        if loses_directory {
-            fs::remove_dir_all(sites.mirror.disk.path(&MIRROR.copy.to_string())).unwrap();
-        }
-        lose_duplicate_inventories(&mut sites.mirror);
-        mirror(&sites).await;
-
-        sites.mirror.restart();
-        assert_eq!(gap_of(&sites.mirror).await, Some(deleted));
-    }
-}
-
 #[tokio::test(start_paused = true)]
 async fn running_server_writes_both_journals_again() {
     let mut source = with_journals().await.source;
