@@ -117,6 +117,11 @@ fn read_error_does_not_hide_an_older_disk() {
 }
 
 #[test]
+fn error_during_a_start_does_not_hide_an_older_disk() {
+    check_each_fault("duplicate", &History::of([Step::SaveDisk(Side::Home), PUT, Step::PowerLoss, Step::RevertDisk]), 2..3);
+}
+
+#[test]
 fn damaged_header_is_repaired_after_a_power_loss() {
     check("header", History::of([PUT, Step::Damage(Side::Home, Object::Index, Harm::FlipHeader)]));
 }

@@ -52,6 +52,8 @@ pub struct Model {
     pub rollbacks: BTreeSet<Rollback>,
     pub given_up: Objects,
     pub refuses_deletions: bool,
+    /// Whether the last change is a snapshot from before the upgrade. If its put is repeated, that marks a restore point.
+    pub has_unmarked_snapshot: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -71,6 +73,7 @@ impl Model {
             rollbacks: BTreeSet::new(),
             given_up: Objects::NONE,
             refuses_deletions: false,
+            has_unmarked_snapshot: false,
         }
     }
 

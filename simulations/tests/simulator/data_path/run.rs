@@ -4,6 +4,8 @@ mod judge;
 mod restore_points;
 mod risks;
 
+use std::collections::BTreeMap;
+
 use bursar_domain::archive::{DAY_MS, Damage, Location};
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code};
 use bursar_simulations::disk::Snapshot;
@@ -47,8 +49,8 @@ struct Run {
     is_before_upgrade: bool,
     /// The objects for which the model does not predict the current step. It takes over what the device sees.
     left_open: Objects,
-    /// What a merge has hidden since the horizon last moved. It gets a delay of its own, however old its deletion is.
-    hidden_by_merge: Objects,
+    /// What each merge can have put into the trash. Its delay starts with the merge, however old its deletion is.
+    merged_trash: BTreeMap<Moment, Objects>,
     /// A second result that the current step may have.
     alternative: Option<Model>,
 }
@@ -99,7 +101,7 @@ impl Run {
             saved_disk: None,
             is_before_upgrade: false,
             left_open: Objects::NONE,
-            hidden_by_merge: Objects::NONE,
+            merged_trash: BTreeMap::new(),
             alternative: None,
         }
     }
@@ -160,7 +162,7 @@ impl Run {
             }
             Step::Sync => self.sync().await,
             Step::Promote => self.promote().await,
-            Step::MergeFormerHome => self.merge_former_home().await,
+            Step::MergeFormerHome => self.merge_former_home(moment).await,
             Step::Move => self.move_home().await,
             Step::Verify(Side::Home) => self.verify_home().await,
             Step::Verify(Side::Mirror) => self.verify_mirror().await,
@@ -245,6 +247,7 @@ impl Run {
     }
 
     fn note_change(&mut self) {
+        self.model.has_unmarked_snapshot = false;
         self.mirror.is_behind = true;
         self.former_home.iter_mut().for_each(|former| former.has_changed = true);
     }
@@ -271,7 +274,11 @@ impl Run {
             if object == Object::Snapshot {
                 let is_clock_ahead = self.fleet.machine(Side::Home).clock.now() > self.fleet.start_of(moment).plus_ms(DAY_MS);
                 self.note_snapshot(moment, is_clock_ahead);
+                self.model.has_unmarked_snapshot = !self.fleet.keeps_journals;
             }
+        } else if object == Object::Snapshot && expected.is_ok() && self.model.has_unmarked_snapshot && self.fleet.keeps_journals
+        {
+            self.note_change();
         }
         self.request(expected, async |fleet| fleet.device(Side::Home, client).put(object).await).await
     }
@@ -306,9 +313,7 @@ impl Run {
 
     async fn expire_trash(&mut self, until: Moment) -> Verdict {
         let until = self.model.reachable(until).unwrap_or(self.model.horizon);
-        if until > self.model.horizon {
-            self.hidden_by_merge = Objects::NONE;
-        }
+        self.merged_trash.retain(|merged, _| *merged >= until);
         self.model.horizon = until;
         self.fleet.home.horizon = until;
         let before = self.fleet.intact_objects(Side::Home);
@@ -344,15 +349,14 @@ impl Run {
         self.repeat(Fleet::pair).await
     }
 
-    async fn merge_former_home(&mut self) -> Verdict {
+    async fn merge_former_home(&mut self, moment: Moment) -> Verdict {
         let Some(former) = self.former_home.take() else { return Ok(()) };
         if !former.successor.has_history {
             self.left_open = Objects::ALL;
         }
         if former.successor.is_behind || !former.successor.has_history {
-            let before = self.model.visible;
+            self.merged_trash.insert(moment, self.model.visible | former.model.needed());
             self.take_from(&former);
-            self.hidden_by_merge |= before - self.model.visible;
         }
         self.deliver_terms(Side::Home).await?;
         self.repeat(async |fleet| fleet.merge(former.location).await).await?;
@@ -366,7 +370,7 @@ impl Run {
         self.note_change();
         if !former.has_changed {
             // If both copies turn out to lack an object, the deleted ones may have its data, and must stay visible.
-            if !(former.harmed & former.model.visible).is_empty() {
+            if !(former.harmed & (former.model.visible | self.model.visible)).is_empty() {
                 self.alternative.insert(self.model.clone()).join_with_rollbacks(&former.model);
             }
             return self.model.catch_up_with(&former.model);

@@ -15,7 +15,7 @@ use tracing::warn;
 
 use super::{Account, ArchiveStore, CopyLock, LockedCopy};
 use crate::{
-    layout::{incoming_name, sync_copy},
+    layout::{incoming_name, is_full, sync_copy},
     object::is_damage,
     record_file::{Contents, RecordCheck, RecordFile, Tail, compaction_threshold, text_of_changes},
     state::{Change, Fact, Format, Position, State},
@@ -149,7 +149,8 @@ impl<'f> Inventories<'f> {
     pub(super) fn catch_up(&self, state: &State, tails: Tails) -> Tails {
         let write = |file: RecordFile<'_>| {
             let warn = |error: &io::Error| warn!(copy = %self.copy, file = file.name, %error, "cannot write an inventory");
-            file.write(state).inspect_err(warn).ok()
+            // While the duplicate is behind, the return of an older disk goes unnoticed.
+            file.write(state).or_else(|error| if is_full(&error) { Err(error) } else { file.write(state) }).inspect_err(warn).ok()
         };
         let files = self.files(state.format());
         let mut tails = [0, 1].map(|index| tails[index].or_else(|| files[index].and_then(write)));

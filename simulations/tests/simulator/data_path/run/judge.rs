@@ -82,7 +82,8 @@ impl Run {
     }
 
     fn check_space_is_freed(&self) -> Verdict {
-        let surplus = self.fleet.intact_objects(Side::Home) - self.model.needed() - self.model.given_up - self.hidden_by_merge;
+        let kept = self.merged_trash.values().fold(self.model.needed(), |kept, merged| kept | *merged);
+        let surplus = self.fleet.intact_objects(Side::Home) - kept - self.model.given_up;
         if surplus.is_empty() { Ok(()) } else { Err(format!("the home keeps {surplus:?}")) }
     }
 
