@@ -29,6 +29,8 @@ pub struct Repository {
     pub(super) stored: BTreeSet<ObjectKey>,
     /// Those that were ever acknowledged.
     pub(crate) acknowledged: BTreeSet<ObjectKey>,
+    /// Those that a client has ever begun to delete.
+    pub(crate) deleted: BTreeSet<ObjectKey>,
     /// Those that a fault has damaged in the home or in the mirror, while the other copy had them.
     pub(crate) damaged: BTreeSet<ObjectKey>,
     /// The snapshots that were ever acknowledged, unless an operator has accepted their loss.
@@ -77,6 +79,7 @@ impl Repository {
             objects: BTreeMap::new(),
             stored: BTreeSet::new(),
             acknowledged: BTreeSet::new(),
+            deleted: BTreeSet::new(),
             damaged: BTreeSet::new(),
             snapshots: BTreeMap::new(),
             locks: BTreeMap::new(),
@@ -151,6 +154,7 @@ impl Repository {
 
     pub(super) fn begin_deletion(&mut self, key: ObjectKey) {
         self.stored.remove(&key);
+        self.deleted.insert(key);
         if let Some(snapshot) = self.snapshots.get_mut(&key) {
             snapshot.forgotten = Some(self.rollbacks.len());
         }

@@ -120,6 +120,16 @@ impl Model {
         self.points.values().fold(self.ever_visible(self.horizon), |objects, of_point| objects | *of_point)
     }
 
+    /// The objects that only one of the two has shown at some moment, or still needs.
+    pub fn differences(&self, other: &Self) -> Objects {
+        let in_one = |own: Objects, of_other: Objects| (own - of_other) | (of_other - own);
+        let mut differences = in_one(self.visible, other.visible) | in_one(self.needed(), other.needed());
+        for moment in self.past.keys().chain(other.past.keys()) {
+            differences |= in_one(self.at(*moment), other.at(*moment));
+        }
+        differences
+    }
+
     pub fn lose(&mut self, lost: Objects) {
         self.given_up |= lost;
         for objects in self.past.values_mut().chain(self.points.values_mut()).chain([&mut self.visible]) {

@@ -355,7 +355,8 @@ impl Run {
             self.left_open = Objects::ALL;
         }
         if former.successor.is_behind || !former.successor.has_history {
-            self.merged_trash.insert(moment, self.model.visible | former.model.needed());
+            let affected = (self.model.visible | former.model.needed()) & self.model.differences(&former.model);
+            self.merged_trash.insert(moment, affected | self.left_open);
             self.take_from(&former);
         }
         self.deliver_terms(Side::Home).await?;

@@ -360,8 +360,12 @@ impl Operator<'_> {
         let state = self.state();
         let found = lasting_files(&state, self.fleet, state.archives().get(archive).ok_or("a promoted archive is gone")?);
         // Devices keep working, and can delete their objects as soon as the archive serves again.
-        let deletions = &self.system.workload().backups().deletions;
-        let is_deleted = |file: &str| object_of_file(file).is_some_and(|name| deletions.contains(&(archive, name)));
+        let backups = self.system.workload().backups();
+        let is_pruned = |key| backups.repositories.iter().any(|it| it.archive == archive && it.deleted.contains(&key));
+        let is_deleted = |file: &str| {
+            StoredFile::parse(file).is_some_and(|file| is_pruned(file.key))
+                || object_of_file(file).is_some_and(|name| backups.deletions.contains(&(archive, name)))
+        };
         match expected.iter().find(|(name, contents)| found.get(*name) != Some(contents) && !is_deleted(name)) {
             Some((name, _)) => Err(format!("after its promotion, {archive} lacks {name}, which its mirror had").into()),
             None => Ok(()),
