@@ -28,7 +28,6 @@ use bursar_protocol::{OBJECTS_MAX, ObjectInfo, ObjectKind, ObjectName};
 pub(crate) use catalogue::{Catalogue, MassDeletions, Object};
 pub(crate) use expiry::Expiry;
 pub(crate) use format::Format;
-use format::Rules;
 pub(crate) use history::{Changed, Fact, Head, History, Position, Rollback};
 pub(crate) use periods::Periods;
 pub(crate) use stored::Stored;
@@ -122,6 +121,16 @@ impl Entry {
         Self { size, hash: None }
     }
 
+    /// `None` if its hash is unknown.
+    pub(crate) fn info(self, name: ObjectName) -> Option<ObjectInfo> {
+        self.hash.is_some().then(|| self.info_or_zero(name))
+    }
+
+    /// An unknown hash becomes [`Hash::ZERO`], which no contents have.
+    pub(crate) fn info_or_zero(self, name: ObjectName) -> ObjectInfo {
+        ObjectInfo { name, size: self.size, hash: self.hash.unwrap_or(Hash::ZERO) }
+    }
+
     /// Whether the two are known to be different objects.
     pub(crate) fn contradicts(self, other: Self) -> bool {
         self.hash.is_some() && other.hash.is_some() && self != other
@@ -156,10 +165,6 @@ impl State {
         self.has_journal().then_some(self.format)
     }
 
-    pub(crate) fn rules(&self) -> Rules {
-        Rules::of(self.format())
-    }
-
     pub(crate) fn has_restic_journal(&self) -> bool {
         self.format() == Some(Format::Restic)
     }
@@ -174,9 +179,18 @@ impl State {
         removals.is_some_and(|(removals, hash)| removals.contains_key(&removal(name, hash)))
     }
 
+    /// Whether the device has deleted more objects since an included head than the copy can name.
+    pub(crate) fn has_forgotten_removals_since(&self, older: Head) -> bool {
+        let Some(position) = older.position.filter(|_| self.keeps_removals()) else { return false };
+        // Each deletion has a position of its own.
+        self.head().number().saturating_sub(position.number) > OBJECTS_MAX
+            && self.includes(older)
+            && self.removals.iter().flat_map(BTreeMap::values).min() >= Some(&position.number)
+    }
+
     /// Whether a file with this header is that of a deleted object. A disk in an older state brings such files back.
     pub(crate) fn is_deleted(&self, name: &ObjectName, found: Entry) -> bool {
-        self.rules().keeps_removals && self.get(name).is_none() && self.has_removed(name, found)
+        self.keeps_removals() && self.get(name).is_none() && self.has_removed(name, found)
     }
 
     /// See [`lost_records`]. A merge can have added an object with that name.
@@ -371,7 +385,7 @@ impl State {
 
     /// How many objects clients may store.
     pub(crate) fn objects_max(&self) -> u64 {
-        if self.rules().has_shards { repository::OBJECTS_MAX } else { OBJECTS_MAX }
+        if self.has_shards() { repository::OBJECTS_MAX } else { OBJECTS_MAX }
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -441,7 +455,7 @@ impl State {
         }
     }
 
-    /// Beyond the limit, it forgets the oldest. A copy that still has one of those objects then brings it back.
+    /// Beyond the limit, it [forgets](Self::has_forgotten_removals_since) the oldest.
     fn record_removal(&mut self, removal: Hash, number: u64) {
         let Some(removals) = &mut self.removals else { return };
         removals.insert(removal, number);

@@ -34,15 +34,16 @@ use bursar_domain::{
     repository::{RestorePoint, Terms},
 };
 use bursar_macros::boxed;
-use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectKind, ObjectName};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectInfo, ObjectKind, ObjectName};
 use tokio::sync::OwnedMutexGuard;
 use tracing::{info, warn};
 
 use crate::{
     ArchiveStore, ClientError,
+    merge::conflict_name,
     repository::STALE_AFTER_MS,
-    state::{Change, Fact, Format, Head, History, MIRRORED_OBJECTS_MAX, Object, State},
-    store::{Edit, Limits, LockedCopy, StoreError},
+    state::{Change, Fact, Format, Head, History, MIRRORED_OBJECTS_MAX, Object, State, lost_records},
+    store::{Author, Edit, Limits, LockedCopy, StoreError},
 };
 pub(crate) use messages::{Operation, Request, Subject, Summary};
 use offer::Offer;
@@ -254,15 +255,22 @@ impl Replica<'_> {
     /// `other` is the result of [`Peer::compare`].
     #[boxed]
     pub(crate) async fn take_from(&self, peer: &mut Peer, other: Option<Summary>, fence: Generation) -> Result<(), SyncError> {
-        if self.peer_role == PeerRole::FormerHome && self.format_of(peer, other).await? != self.format {
-            warn!(copy = %self.copy, "a merged copy has another format, keeping its files as objects");
-            return self.sync(peer, Mode::Join).await.map(drop);
-        }
+        let is_merge = self.peer_role == PeerRole::FormerHome;
         let head = other.map_or(Head::UNKNOWN, |other| other.head);
-        let is_included = self.change(move |copy| Ok(copy.state().includes(head))).await?;
-        if is_included && self.has_all_of(peer, head).await? {
+        // A client that holds a lock in a former home relies on all objects there. Without a head, only the objects can tell whether
+        // the peer is an ancestor.
+        let offer = if is_merge || head == Head::UNKNOWN { Some(self.offer(peer, true).await?) } else { None };
+        if is_merge && offer.as_ref().is_some_and(|offer| offer.summary.format != self.format) {
+            drop(offer);
+            return self.take_other_format(peer, fence).await;
+        }
+        let has_all = move |copy: &mut LockedCopy<'_>| {
+            let own = copy.state();
+            Ok(own.includes(head) && offer.is_none_or(|offer| has_all_of(own, &offer.state, head, is_merge)))
+        };
+        if self.change(has_all).await? {
             // A prune that has listed the snapshots of a former home can continue here.
-            if self.peer_role == PeerRole::FormerHome && self.format == Format::Restic {
+            if is_merge && self.format == Format::Restic {
                 self.store.note_merge(self.copy, fence).await?;
                 self.take_restore_points(peer).await?;
             }
@@ -279,11 +287,22 @@ impl Replica<'_> {
     }
 
     /// In a history that a restore of the authority has lost, a device can have had an archive of the other format.
-    async fn format_of(&self, peer: &mut Peer, summary: Option<Summary>) -> Result<Format, SyncError> {
-        match summary {
-            Some(summary) => Ok(summary.format),
-            None => Ok(self.offer(peer, true).await?.summary.format),
+    ///
+    /// The files of a repository do not say which of them are in the trash or in a restore point, so its journal becomes an object too.
+    async fn take_other_format(&self, peer: &mut Peer, fence: Generation) -> Result<(), SyncError> {
+        warn!(copy = %self.copy, "a merged copy has another format, keeping its files as objects");
+        self.sync(peer, Mode::Join).await?;
+        if self.format == Format::Restic {
+            return Ok(());
         }
+        let journal = peer.request(Operation::Changes { caller: Head::UNKNOWN, format: self.format, wants_whole: true }).await?;
+        let object = ObjectInfo::of(lost_records(), &journal);
+        let name = conflict_name(&object);
+        let object = ObjectInfo { name: name.clone(), ..object };
+        let upload = self.store.begin_upload(self.copy, Author::Device { fence }, object, self.limits).await?;
+        self.store.commit(self.store.write(upload, vec![journal.into()]).await?).await?;
+        self.store.verify(self.copy, &name).await?;
+        Ok(())
     }
 
     /// A former home is deleted after its merge, and can have points that the mirror did not keep.
@@ -301,25 +320,6 @@ impl Replica<'_> {
             replica.apply(peer, pass).await?;
         }
         Ok(())
-    }
-
-    /// For a peer whose head is included. If that is unknown, only the objects can tell whether it is an ancestor. And a client that
-    /// holds a lock in a former home relies on all objects there.
-    async fn has_all_of(&self, peer: &mut Peer, head: Head) -> Result<bool, SyncError> {
-        let is_merge = self.peer_role == PeerRole::FormerHome;
-        if head != Head::UNKNOWN && !is_merge {
-            return Ok(true);
-        }
-        let offer = self.offer(peer, true).await?;
-        let compare = move |copy: &mut LockedCopy<'_>| {
-            let own = copy.state();
-            let retention = Retention::of_merge(own, &offer.state);
-            let lacks_lock = is_merge && retention.live_locks(&offer.state).any(|lock| own.catalogue().get(lock.file).is_none());
-            let is_ancestor = head != Head::UNKNOWN;
-            let has_uploads = is_ancestor || plan::knows_all_objects(own, &offer.state);
-            Ok(!lacks_lock && has_uploads && plan::knows_other_objects(own, &offer.state, is_ancestor))
-        };
-        Ok(self.store.in_copy(self.copy, compare).await?)
     }
 
     async fn offer(&self, peer: &mut Peer, wants_whole: bool) -> Result<Offer, SyncError> {
@@ -421,11 +421,16 @@ impl Replica<'_> {
             Ok(facts.into_iter().map(Edit::fact).collect())
         };
         let damaged = std::mem::take(&mut plan.damaged_removals);
-        if plan.has_additions() || !damaged.is_empty() || (self.format == Format::Objects && !plan.removals.is_empty()) {
+        let unnamed = std::mem::take(&mut plan.unnamed_removals);
+        let removes_first = !damaged.is_empty() || !unnamed.is_empty();
+        if plan.has_additions() || removes_first || (self.format == Format::Objects && !plan.removals.is_empty()) {
             self.commit(&mut baseline, begin).await?;
         }
         if !damaged.is_empty() {
-            self.commit(&mut baseline, move |copy| Ok(copy.remove_damaged(damaged).map(|()| Vec::new())?)).await?;
+            self.commit(&mut baseline, move |copy| Ok(copy.remove(damaged).map(|()| Vec::new())?)).await?;
+        }
+        for names in unnamed.chunks(self.store.batching().objects).map(<[_]>::to_vec) {
+            self.commit(&mut baseline, move |copy| Ok(copy.set_aside(names).map(|()| Vec::new())?)).await?;
         }
         for stage in std::mem::take(&mut plan.additions) {
             plan.damaged_at_peer.extend(self.add(peer, &mut baseline, stage).await?);
@@ -501,6 +506,15 @@ impl Retention {
     fn live_locks(self, state: &State) -> impl Iterator<Item = Object<'_>> {
         state.catalogue().of_kind(ObjectKind::Locks).filter(move |lock| self.now.since_ms(lock.arrived()) < STALE_AFTER_MS)
     }
+}
+
+/// Whether `own` has or has had all objects of a peer whose `head` it includes. In a merge, it must also have the live locks.
+fn has_all_of(own: &State, peer: &State, head: Head, is_merge: bool) -> bool {
+    let retention = Retention::of_merge(own, peer);
+    let lacks_lock = is_merge && retention.live_locks(peer).any(|lock| own.catalogue().get(lock.file).is_none());
+    let is_ancestor = head != Head::UNKNOWN;
+    let has_uploads = is_ancestor || plan::knows_all_objects(own, peer);
+    !lacks_lock && has_uploads && plan::knows_other_objects(own, peer, is_ancestor)
 }
 
 /// Removes objects that the device has deleted at the peer. It fails while one of them can repair an object that stays.

@@ -4,6 +4,11 @@
 //! Packs are encrypted, and those of a prune look like those of a backup. But a prune has read what it stores again. Only a
 //! snapshot completes a backup, so snapshots never get such room.
 
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering},
+};
+
 use bursar_domain::{
     repository::{LOCKS_MAX, RestorePoint},
     store_point::Quota,
@@ -28,8 +33,9 @@ const PRUNE: &str = "Run restic forget --prune --max-repack-size 0";
 /// What the clients of a repository have recently done. It is not stored.
 #[derive(Default)]
 pub(crate) struct Session {
-    /// The bytes of packs that were read with the right to delete, since the repository last had no lock.
-    pub(super) read_bytes: u64,
+    /// The bytes of packs that were read with the right to delete, since the repository last had no lock. A read counts once its
+    /// file is open, which is after the lock of the copy.
+    pub(super) read_bytes: Arc<AtomicU64>,
     /// Whether an object was deleted since the last snapshot arrived.
     pub(super) has_deleted: bool,
     /// See [`Usage::needed_quota`](bursar_domain::repository::Usage::needed_quota).
@@ -92,11 +98,12 @@ impl Room {
         // The quota may have been lowered below what earlier backups have stored.
         let base = if used > quota { quota.max(catalogue.backed_up_bytes()) } else { quota };
         let margin = (base / MARGIN_FRACTION).max(MARGIN_BYTES_MIN);
-        let for_prune = base.saturating_add(session.read_bytes.min(base)).saturating_add(margin);
+        let read_bytes = session.read_bytes.load(Ordering::Relaxed).min(base);
+        let for_prune = base.saturating_add(read_bytes).saturating_add(margin);
         let limit = match kind {
             ObjectKind::Snapshots => quota,
             ObjectKind::Data if session.has_deleted => for_prune,
-            ObjectKind::Data => quota.saturating_add(session.read_bytes.min(base)),
+            ObjectKind::Data => quota.saturating_add(read_bytes),
             ObjectKind::Config | ObjectKind::Index | ObjectKind::Keys | ObjectKind::Locks => for_prune.saturating_add(margin),
         };
         let with_trash = base.saturating_mul(TRASH_FACTOR).saturating_add(if is_index { 2 * margin } else { margin });

@@ -3,7 +3,7 @@
 use bursar_protocol::ObjectName;
 use serde::{Deserialize, Serialize};
 
-use super::Stored;
+use super::{State, Stored};
 
 /// The format of an archive, which says what the names of its objects mean.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,30 +16,25 @@ pub(crate) enum Format {
     Objects,
 }
 
-#[derive(Clone, Copy)]
-pub(crate) struct Rules {
-    /// A large copy has [shards](crate::shards).
-    pub(crate) has_shards: bool,
-    /// A name never gets other contents, so a file with another hash is no newer version of its object.
-    pub(crate) has_final_names: bool,
-    /// The files do not say what is visible, so no record can be left to the next audit.
-    pub(crate) syncs_each_record: bool,
-    /// Its removals stay after the mirror has them, because no trash explains a deletion.
-    pub(crate) keeps_removals: bool,
-}
+impl State {
+    /// Whether a large copy has [shards](crate::shards).
+    pub(crate) fn has_shards(&self) -> bool {
+        self.has_restic_journal()
+    }
 
-impl Rules {
-    /// `format` is `None` for a copy with an inventory.
-    pub(super) const fn of(format: Option<Format>) -> Self {
-        match format {
-            Some(Format::Restic) => {
-                Self { has_shards: true, has_final_names: true, syncs_each_record: true, keeps_removals: false }
-            }
-            Some(Format::Objects) => {
-                Self { has_shards: false, has_final_names: false, syncs_each_record: false, keeps_removals: true }
-            }
-            None => Self { has_shards: false, has_final_names: false, syncs_each_record: false, keeps_removals: false },
-        }
+    /// Whether a name never gets other contents. A file with another hash is then no newer version of its object.
+    pub(crate) fn has_final_names(&self) -> bool {
+        self.has_restic_journal()
+    }
+
+    /// If the files do not say what is visible, no record can be left to the next audit.
+    pub(crate) fn syncs_each_record(&self) -> bool {
+        self.has_restic_journal()
+    }
+
+    /// If no trash explains a deletion, its removal stays after the mirror has it.
+    pub(crate) fn keeps_removals(&self) -> bool {
+        self.has_object_journal()
     }
 }
 

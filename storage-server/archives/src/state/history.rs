@@ -120,6 +120,7 @@ impl PartialEq for History {
             && self.given_up == other.given_up
             && self.horizon == other.horizon
             && self.gap_until == other.gap_until
+            && self.synced_until == other.synced_until
             && self.points == other.points
     }
 }

@@ -8,7 +8,10 @@
 //! An audit holds the lock for long, so it runs only at the first use, for a checkpoint, and if a [comparison](super::comparison) has
 //! found a new difference.
 
-use std::{collections::BTreeSet, io};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+};
 
 use bursar_domain::archive::Generation;
 use bursar_net::Folder;
@@ -18,7 +21,7 @@ use tracing::{error, warn};
 
 use super::{
     Account, LockedCopy,
-    collector::remove_deleted_files,
+    collector::{remove_deleted_files, set_deleted_files_aside},
     comparison::Differences,
     integrity::{remove_damage_record, write_damage_record},
     inventories::{Found, Inventories, Tails},
@@ -42,6 +45,8 @@ struct Records {
     state: Option<State>,
     /// The objects that the file in the directory describes otherwise, because its disk has returned in an older state.
     suspects: Vec<ObjectName>,
+    /// The objects of that older state which the device has deleted so long ago that no removal names them.
+    forgotten: BTreeMap<ObjectName, Entry>,
     tails: Tails,
     has_gaps: bool,
     /// Whether no synced record can be missing.
@@ -58,7 +63,7 @@ impl LockedCopy<'_> {
         let folder = &*self.folder;
         let mut sections = Sections::of(folder)?;
         let inventories = Inventories::of(self.store, self.id, Some(folder));
-        let Records { state: mut reread, suspects: outdated, mut tails, has_gaps, are_complete } =
+        let Records { state: mut reread, suspects: outdated, mut forgotten, mut tails, has_gaps, are_complete } =
             self.read_records(&inventories)?;
         let state = reread.as_mut().unwrap_or(&mut self.state);
         let known = self.store.account(|accounts| accounts.get(self.id).map(Markers::of));
@@ -92,6 +97,9 @@ impl LockedCopy<'_> {
             let is_deleted = |change: &mut Change| matches!(change, Change::Put(name, found) if state.is_deleted(name, *found));
             remove_deleted_files(folder, changes.extract_if(.., is_deleted).filter_map(|change| change.object().cloned()));
         }
+        forgotten.retain(|name, entry| read_entry(folder, name).is_ok_and(|found| found == Some(*entry)));
+        changes.retain(|change| change.object().is_none_or(|name| !forgotten.contains_key(name)));
+        set_deleted_files_aside(folder, forgotten.keys());
         let is_removed = |name: &&ObjectName| state.is_spare(name) || self.writer.unrecorded_deletions.contains(name);
         changes.extend(vanished.iter().filter(is_removed).cloned().map(Change::Delete));
         if state.head().position.is_some() && changes.iter().any(|change| needs_position(state, change)) {
@@ -139,9 +147,16 @@ impl LockedCopy<'_> {
     fn read_records(&self, inventories: &Inventories<'_>) -> io::Result<Records> {
         let tails = self.writer.tails;
         let is_recorded = self.is_state_current && self.state.has_journal() && tails.iter().any(Option::is_some);
-        let from_memory = |tails| Records { state: None, suspects: Vec::new(), tails, has_gaps: false, are_complete: true };
+        let from_memory = |tails| Records {
+            state: None,
+            suspects: Vec::new(),
+            forgotten: BTreeMap::new(),
+            tails,
+            has_gaps: false,
+            are_complete: true,
+        };
         // Otherwise a file that is behind can name suspects.
-        let may_skip = self.state.rules().has_final_names || tails[0].is_some();
+        let may_skip = self.state.has_final_names() || tails[0].is_some();
         if is_recorded && may_skip && inventories.are_intact(&self.state, tails) {
             return Ok(from_memory(tails.map(|tail| tail.filter(|tail| tail.is_compact(&self.state)))));
         }
@@ -151,12 +166,17 @@ impl LockedCopy<'_> {
             return Ok(from_memory([None; 2]));
         }
         let mut suspects = Vec::new();
+        let mut forgotten = BTreeMap::new();
         if let Some(outdated) = outdated
-            && !newest.rules().has_final_names
+            && !newest.has_final_names()
         {
             suspects.extend(newest.objects().filter(|(name, entry)| outdated.get(name) != Some(*entry)).map(|(name, _)| name));
+            if newest.has_forgotten_removals_since(outdated.head()) {
+                let is_gone = |name: &ObjectName, entry: Entry| newest.get(name).is_none_or(|now| now.contradicts(entry));
+                forgotten.extend(outdated.objects().filter(|(name, entry)| is_gone(name, *entry)));
+            }
         }
-        Ok(Records { state: Some(newest), suspects, tails, has_gaps, are_complete: are_whole && !has_gaps })
+        Ok(Records { state: Some(newest), suspects, forgotten, tails, has_gaps, are_complete: are_whole && !has_gaps })
     }
 
     fn publish_audit(&self, Markers { seal, damaged }: Markers) {

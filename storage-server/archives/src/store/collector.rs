@@ -104,15 +104,24 @@ pub(super) fn remove_deleted_files(folder: &dyn Folder, names: impl Iterator<Ite
     }
 }
 
+/// Like [`remove_deleted_files`], for deletions that the journal no longer names. The files are kept as lost.
+pub(super) fn set_deleted_files_aside<'n>(folder: &dyn Folder, names: impl Iterator<Item = &'n ObjectName>) {
+    let renamed = names.filter(|name| folder.rename(&file_name(OBJECT, name), &file_name(LOST, name)).is_ok()).count();
+    if renamed > 0 {
+        info!(files = renamed, "renamed the files of objects that their device has deleted long ago to lost.NAME");
+        let _renamed_again_if_they_return = sync_copy(folder);
+    }
+}
+
 impl LockedCopy<'_> {
     /// Removes objects for good, as far as they exist.
     pub(crate) fn remove(&mut self, names: Vec<ObjectName>) -> io::Result<()> {
         self.commit(names.into_iter().map(Edit::Remove).collect())
     }
 
-    /// Removes damaged objects that another copy has deleted. No removal can name one without a hash, so its file is kept as lost.
-    pub(crate) fn remove_damaged(&mut self, names: Vec<ObjectName>) -> io::Result<()> {
-        self.keep_as_lost(&Vec::from_iter(names.iter().filter(|name| self.lacks_hash(name)).cloned()))?;
+    /// Removes objects that a newer copy lacks, although it cannot name their deletion. Their files are kept as lost.
+    pub(crate) fn set_aside(&mut self, names: Vec<ObjectName>) -> io::Result<()> {
+        self.keep_as_lost(&names)?;
         self.remove(names)
     }
 
@@ -130,7 +139,7 @@ impl LockedCopy<'_> {
         self.remove_noting(names, facts)
     }
 
-    /// Gives the files of damaged objects other names, because an expert may still read them.
+    /// Gives the files of objects other names, because an expert may still need them.
     pub(super) fn keep_as_lost(&self, names: &[ObjectName]) -> io::Result<()> {
         let mut shards = BTreeSet::new();
         for name in names {

@@ -165,7 +165,7 @@ impl LockedCopy<'_> {
     fn plan_install(&self, NewFile { file, object, periods }: NewFile, purpose: Purpose, steps: &mut Steps) -> io::Result<()> {
         let entry = Entry::from(&object);
         let former = self.state.get(&object.name);
-        let to = if self.state.rules().has_shards && (self.is_large() || former.is_some()) {
+        let to = if self.state.has_shards() && (self.is_large() || former.is_some()) {
             FilePath::prepare(&*self.folder, &object.name, self.is_large())?
         } else {
             FilePath::of_object(&object.name)
@@ -223,10 +223,7 @@ impl LockedCopy<'_> {
 
     fn write(&mut self, steps: &Steps) -> io::Result<()> {
         let is_new_lock = |change: &Change| matches!(change, Change::Put(name, _) if self.state.get(name).is_none());
-        if self.state.rules().syncs_each_record
-            && steps.ahead.is_empty()
-            && matches!(&steps.behind[..], [only] if is_new_lock(only))
-        {
+        if self.state.syncs_each_record() && steps.ahead.is_empty() && matches!(&steps.behind[..], [only] if is_new_lock(only)) {
             return self.write_lock(steps);
         }
         self.record(&steps.ahead, Durability::Immediate)?;

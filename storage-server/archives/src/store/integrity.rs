@@ -306,8 +306,7 @@ impl LockedCopy<'_> {
 
     /// `None` if the object is absent, or known to be damaged.
     pub(crate) fn intact_object(&self, name: ObjectName) -> Option<ObjectInfo> {
-        let Entry { size, hash } = self.state.get(&name).filter(|_| !self.is_damaged(&name))?;
-        Some(ObjectInfo { name, size, hash: hash? })
+        self.state.get(&name).filter(|_| !self.is_damaged(&name))?.info(name)
     }
 
     pub(crate) fn damaged_entries(&self) -> BTreeMap<ObjectName, Entry> {

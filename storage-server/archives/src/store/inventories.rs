@@ -156,7 +156,7 @@ impl<'f> Inventories<'f> {
         let mut tails = [0, 1].map(|index| tails[index].or_else(|| files[index].and_then(write)));
         if state.has_journal() {
             // A killed process may have left its last batch unsynced.
-            self.sync(state, &mut tails);
+            let _rewritten_by_the_next_change = self.sync(state, &mut tails);
             if let Some(folder) = self.folder.filter(|_| tails[0].is_some() && state.has_restic_journal()) {
                 RecordFile::mark_journal(folder);
             }
@@ -164,9 +164,9 @@ impl<'f> Inventories<'f> {
         tails
     }
 
-    /// Syncs one of the files. If both fail, they lose their tails, and the next change rewrites them.
-    fn sync(&self, state: &State, tails: &mut Tails) {
-        let _ = self.update(state, tails, Durability::Immediate, |_, tail| Ok(tail.ok_or(io::ErrorKind::InvalidData)?));
+    /// Syncs one of the files. If both fail, they lose their tails.
+    fn sync(&self, state: &State, tails: &mut Tails) -> io::Result<()> {
+        self.update(state, tails, Durability::Immediate, |_, tail| Ok(tail.ok_or(io::ErrorKind::InvalidData)?))
     }
 
     /// Reads the files that have a tail, and returns whether they still have what was written to them.
@@ -238,7 +238,7 @@ impl LockedCopy<'_> {
         if changes.is_empty() {
             return self.rewrite_outdated_journal();
         }
-        if self.state.rules().syncs_each_record {
+        if self.state.syncs_each_record() {
             durability = Durability::Immediate;
         }
         self.writer.has_unsynced_batches = durability == Durability::Eventual;
@@ -263,14 +263,23 @@ impl LockedCopy<'_> {
     /// Call it before another copy learns the head.
     pub(crate) fn make_journal_durable(&mut self) -> io::Result<()> {
         if self.state.has_journal() && mem::take(&mut self.writer.has_unsynced_batches) {
-            self.sync_inventory();
+            let _rewritten_below = self.sync_records();
         }
         self.rewrite_outdated_journal()
     }
 
     /// Does not leave the records of new objects to the writeback.
-    pub(crate) fn sync_inventory(&mut self) {
-        Inventories::of(self.store, self.id, Some(&*self.folder)).sync(&self.state, &mut self.writer.tails);
+    pub(crate) fn make_inventory_durable(&mut self) -> io::Result<()> {
+        if self.sync_records().is_ok() {
+            return Ok(());
+        }
+        // It rewrites the files that are behind.
+        self.audit()?;
+        self.sync_records()
+    }
+
+    fn sync_records(&mut self) -> io::Result<()> {
+        Inventories::of(self.store, self.id, Some(&*self.folder)).sync(&self.state, &mut self.writer.tails)
     }
 
     /// After an error, the state can be ahead of both files. No client and no other copy may rely on it until one has caught up.
@@ -318,7 +327,7 @@ impl LockedCopy<'_> {
     /// Whether a file has fallen behind, or is mostly outdated.
     pub(super) fn must_rewrite_inventory(&self) -> bool {
         let [own, duplicate] = self.writer.tails;
-        let removals = self.state.removals.as_ref().filter(|_| self.state.rules().keeps_removals);
+        let removals = self.state.removals.as_ref().filter(|_| self.state.keeps_removals());
         let lines = (self.state.len() + removals.map_or(0, BTreeMap::len)) as u64;
         let is_behind = own.is_none() || (duplicate.is_none() && self.store.0.open_duplicates.is_some());
         let changes_max = if is_behind { lines / OBJECTS_PER_CATCH_UP } else { compaction_threshold(lines) };

@@ -128,7 +128,7 @@ impl ArchiveStore {
 
     pub(crate) async fn forget_removals(&self, copy: CopyId, until: u64) -> Result<(), ArchiveRefusal> {
         self.in_copy(copy, move |copy| {
-            if !copy.state.rules().keeps_removals {
+            if !copy.state.keeps_removals() {
                 copy.record(&[Change::Mirrored(until)], Durability::Eventual)?;
             }
             Ok(())

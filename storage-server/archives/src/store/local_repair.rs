@@ -158,6 +158,5 @@ impl ArchiveStore {
 
 fn open_damaged(copy: &LockedCopy<'_>, name: ObjectName) -> Option<ObjectReader> {
     let entry = copy.state.get(&name).filter(|_| copy.is_damaged(&name))?;
-    let object = ObjectInfo { name, size: entry.size, hash: entry.hash.unwrap_or(Hash::ZERO) };
-    ObjectReader::open_as(&*copy.folder, object).ok()
+    ObjectReader::open_as(&*copy.folder, entry.info_or_zero(name)).ok()
 }

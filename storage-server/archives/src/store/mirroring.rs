@@ -72,7 +72,7 @@ impl ArchiveStore {
     /// Has a copy record its removals, or forget them. The journal of the format `objects` always has them.
     pub async fn record_removals(&self, copy: CopyId, is_on: bool) -> Result<(), ArchiveRefusal> {
         self.in_copy(copy, move |copy| {
-            if copy.state.removals.is_some() != is_on && !copy.state.rules().keeps_removals {
+            if copy.state.removals.is_some() != is_on && !copy.state.keeps_removals() {
                 copy.record(&[Change::RecordRemovals(is_on)], Durability::Immediate)?;
             }
             Ok(())

@@ -67,10 +67,10 @@ impl LockedCopy<'_> {
     /// A file with other contents may be their only copy. If it can be a newer version of the object, only a person replaces it.
     /// Otherwise the repair [keeps](Self::keep_as_lost) it.
     pub(super) fn may_repair(&self, object: &ObjectInfo) -> io::Result<bool> {
-        if !self.is_lacking(object) || self.state.rules().has_final_names {
+        if !self.is_lacking(object) || self.state.has_final_names() {
             return Ok(self.is_lacking(object));
         }
-        let is_older = |found| self.state.rules().keeps_removals && self.state.has_removed(&object.name, found);
+        let is_older = |found| self.state.keeps_removals() && self.state.has_removed(&object.name, found);
         let found = read_entry(&*self.folder, &object.name)?;
         Ok(found.is_none_or(|found| !found.contradicts(Entry::from(object)) || is_older(found)))
     }

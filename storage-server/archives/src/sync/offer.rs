@@ -46,7 +46,7 @@ impl OfferingCopy<'_> {
         let recent = position.and_then(|position| state.history()?.changed_since(position));
         let mut text = String::new();
         let mut add = |change: Change| text.push_str(&change.line());
-        let has_recent_removals = recent.is_some() && state.rules().keeps_removals;
+        let has_recent_removals = recent.is_some() && state.keeps_removals();
         if let Some((position, recent)) = position.zip(recent) {
             recent.into_iter().flat_map(|changed| self.describe(changed)).for_each(&mut add);
             let facts = state.history().into_iter().flat_map(|history| history.facts_after(position.number));

@@ -8,7 +8,7 @@ mod objects;
 use std::collections::BTreeSet;
 
 use bursar_domain::{
-    Hash, Timestamp,
+    Timestamp,
     repository::{RestorePoint, Terms},
 };
 use bursar_protocol::{ArchiveRefusal, ObjectInfo, ObjectKind, ObjectName};
@@ -55,6 +55,8 @@ pub(super) struct Plan {
     pub(super) removals: Vec<ObjectName>,
     /// Like `removals`, for damaged objects of the format `objects`. They go first, so that no intact object waits for their repair.
     pub(super) damaged_removals: Vec<ObjectName>,
+    /// Like `damaged_removals`, for objects whose deletion the peer cannot name. Their files are kept as lost.
+    pub(super) unnamed_removals: Vec<ObjectName>,
     /// Whether the own copy knows the hash of an object, and the peer does not. Their digests then differ.
     pub(super) has_better_entry: bool,
     /// The damaged objects whose loss was accepted for the peer.
@@ -94,7 +96,11 @@ impl NewObject {
 
     /// `None` if its hash is unknown.
     pub(super) fn info(&self) -> Option<ObjectInfo> {
-        Some(ObjectInfo { name: self.name.clone(), size: self.entry.size, hash: self.entry.hash? })
+        self.entry.info(self.name.clone())
+    }
+
+    fn under_conflict_name(self) -> Self {
+        Self { conflict_name: Some(conflict_name(&self.entry.info_or_zero(self.name.clone()))), ..self }
     }
 }
 
@@ -136,9 +142,10 @@ pub(super) fn knows_all_objects(own: &State, other: &State) -> bool {
 /// older, because its device can have stored the same object again.
 pub(super) fn knows_other_objects(own: &State, other: &State, is_ancestor: bool) -> bool {
     let is_of_device = |name: &ObjectName| other.has_object_journal() || !is_own_record(other, name);
+    let has_forgotten = own.has_forgotten_removals_since(other.head());
     other.others().filter(|(name, _)| is_of_device(name)).all(|(name, entry)| {
         own.get(name).is_some_and(|known| !known.contradicts(entry))
-            || (is_ancestor && (entry.hash.is_none() || own.has_removed(name, entry)))
+            || (is_ancestor && (has_forgotten || entry.hash.is_none() || own.has_removed(name, entry)))
     })
 }
 
@@ -157,8 +164,7 @@ fn shared(state: &State) -> impl Iterator<Item = Object<'_>> {
 }
 
 fn configurations(state: &State) -> Vec<ObjectInfo> {
-    let configurations = state.catalogue().of_kind(ObjectKind::Config);
-    configurations.filter_map(|it| Some(ObjectInfo { name: it.name(), size: it.entry.size, hash: it.entry.hash? })).collect()
+    state.catalogue().of_kind(ObjectKind::Config).filter_map(|object| object.entry.info(object.name())).collect()
 }
 
 /// The rollbacks that a join must apply to `state`: the first that only `other` has made, and all later ones.
@@ -245,6 +251,7 @@ impl Planner<'_> {
         plan.gap_until = self.new_gap();
         plan.peer_latest = offer.state.catalogue().latest;
         plan.history = self.history();
+        plan.history.extend(plan.gap_until.map(Fact::Gap).map(Change::History));
         Ok(Some(plan))
     }
 
@@ -418,9 +425,7 @@ impl Planner<'_> {
     /// `is_reserved`. A loss becomes damage only if the peer is about to be deleted.
     fn add_merged(&self, plan: &mut Plan, mut object: NewObject, is_reserved: bool) {
         if is_reserved || self.own.get(&object.name).is_some_and(|own| own.contradicts(object.entry)) {
-            let Entry { size, hash } = object.entry;
-            object.conflict_name =
-                Some(conflict_name(&ObjectInfo { name: object.name.clone(), size, hash: hash.unwrap_or(Hash::ZERO) }));
+            object = object.under_conflict_name();
         }
         if self.own.get(object.own_name()).is_none() && (self.takes_over() || !self.is_lost(&object)) {
             self.add_to(plan.stage(ObjectKind::Data), object);
@@ -454,7 +459,6 @@ impl Planner<'_> {
             Fact::Gap(_) | Fact::Synced(_) => mode == Mode::Replace,
             _ => true,
         }));
-        facts.extend(self.new_gap().map(Fact::Gap));
         let mut changes = Vec::new();
         if mode == Mode::Join {
             let has_object = |upload: &Stored| [own, peer].iter().any(|state| state.catalogue().counterpart(*upload).is_some());

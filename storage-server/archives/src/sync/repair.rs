@@ -21,20 +21,19 @@ pub(crate) struct Repairs {
 
 /// The files of the peer that have the contents of an object. If its hash is unknown, its key says which ones do.
 fn candidates(offer: &Offer, name: &ObjectName, entry: Entry) -> Vec<ObjectInfo> {
-    let info = |name, Entry { size, hash }| Some(ObjectInfo { name, size, hash: hash? });
     let Some(file) = Stored::parse(name).filter(|file| offer.state.has_restic_journal() && !file.is_lock()) else {
-        let namesake = offer.state.get(name).filter(|offered| !offered.contradicts(entry)).and_then(|it| info(name.clone(), it));
+        let namesake = offer.state.get(name).filter(|offered| !offered.contradicts(entry)).and_then(|it| it.info(name.clone()));
         let mut found = Vec::from_iter(namesake);
         if found.is_empty() || offer.damaged.contains(name) {
             let twins = offer.state.others().filter(|(other, offered)| *other != name && *offered == entry);
-            found.extend(twins.filter_map(|(other, offered)| info(other.clone(), offered)));
+            found.extend(twins.filter_map(|(other, offered)| offered.info(other.clone())));
         }
         return found;
     };
     let is_identified =
         |offered: Stored| entry.hash.is_some() || file.key != ObjectKey::CONFIG || offered.arrived == file.arrived;
     let objects = offer.state.catalogue().with_key(file.key).filter(|it| !it.entry.contradicts(entry) && is_identified(it.file));
-    objects.filter_map(|object| info(object.name(), object.entry)).collect()
+    objects.filter_map(|object| object.entry.info(object.name())).collect()
 }
 
 /// Whether a damaged object ends without a repair: a lock, lost records, or an object that the peer has given up or deleted.

@@ -57,11 +57,8 @@ impl Pull {
     pub(crate) async fn follow(mut self) -> Result<Comparison, ClientError> {
         let comparison = self.add_and_delete().await?;
         // The source counts the objects as mirrored from now on, so the loss of a file must be noticed.
-        let sync = move |copy: &mut LockedCopy<'_>| {
-            copy.sync_inventory();
-            Ok(comparison)
-        };
-        Ok(self.own.store().in_copy(self.own.copy(), sync).await?)
+        self.own.store().in_copy(self.own.copy(), |copy| Ok(copy.make_inventory_durable()?)).await?;
+        Ok(comparison)
     }
 
     async fn add_and_delete(&mut self) -> Result<Comparison, ClientError> {

@@ -3,7 +3,16 @@
 //! The read of a damaged object waits while the other copy can repair it, and is refused otherwise. A pack is the exception: restic
 //! authenticates each blob in it, so it gets what is left of the file, and can save the intact blobs.
 
-use std::{collections::BTreeMap, io, ops::Range, time::Duration};
+use std::{
+    collections::BTreeMap,
+    io,
+    ops::Range,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
 
 use async_trait::async_trait;
 use bursar_domain::{archive::CopyId, repository::Access};
@@ -43,6 +52,9 @@ enum Found<T> {
 struct Selection {
     object: ObjectInfo,
     part: Range<u64>,
+    pass: Pass,
+    /// See [`Session::read_bytes`](crate::repository::Session::read_bytes).
+    read_bytes: Arc<AtomicU64>,
 }
 
 impl Gate {
@@ -155,7 +167,7 @@ impl Gate {
         range: ByteRange,
         verified: Option<ObjectName>,
     ) -> Result<Found<Contents>, ArchiveRefusal> {
-        let look_up = move |gate: &Self, copy: &mut LockedCopy<'_>, pass: Pass| {
+        let look_up = move |_: &Self, copy: &mut LockedCopy<'_>, pass: Pass| {
             if key.kind == ObjectKind::Locks && pass.credential.restriction.is_some() {
                 copy.session.runs.lock_read();
             }
@@ -170,14 +182,17 @@ impl Gate {
             if is_unchecked && copy.store.note_range(copy.id, &name, part.clone()) {
                 return Ok(Found::Suspect(name));
             }
-            gate.record_read(copy, &pass, key, &part);
-            Ok(Found::Usable(Selection { object, part }))
+            Ok(Found::Usable(Selection { object, part, pass, read_bytes: Arc::clone(&copy.session.read_bytes) }))
         };
-        let open = |folder: &dyn Folder, found: Found<Selection>| match found {
-            Found::Usable(Selection { object, part }) => match open_if_unchanged(folder, &object, ObjectReader::open) {
-                Some(reader) => Found::Usable(limited_to(reader, part)),
-                None => Found::Suspect(object.name),
-            },
+        let gate = self.clone();
+        let open = move |folder: &dyn Folder, found: Found<Selection>| match found {
+            Found::Usable(Selection { object, part, pass, read_bytes }) => {
+                let Some(reader) = open_if_unchanged(folder, &object, ObjectReader::open) else {
+                    return Found::Suspect(object.name);
+                };
+                gate.record_read(&read_bytes, &pass, key, &part);
+                Found::Usable(limited_to(reader, part))
+            }
             Found::Suspect(name) => Found::Suspect(name),
             Found::DamagedPack(name) => Found::DamagedPack(name),
         };
@@ -212,17 +227,17 @@ impl Gate {
         let Some(reader) = reader else { return Err(if store.is_damaged(self.copy, name) { refusal } else { changed() }) };
         let part = part_of(key, range, reader.info.size)?;
         let select = move |gate: &Self, copy: &mut LockedCopy<'_>, pass: Pass| {
-            gate.record_read(copy, &pass, key, &part);
+            gate.record_read(&copy.session.read_bytes, &pass, key, &part);
             Ok(limited_to(reader, part))
         };
         self.download(self.enter(select).await?).await
     }
 
-    fn record_read(&self, copy: &mut LockedCopy<'_>, pass: &Pass, key: ObjectKey, part: &Range<u64>) {
+    fn record_read(&self, read_bytes: &AtomicU64, pass: &Pass, key: ObjectKey, part: &Range<u64>) {
         if key.kind == ObjectKind::Data {
             self.record_access(pass, Some(key), None);
             if pass.credential.access == Access::Backup && !pass.terms.refuses_deletions {
-                copy.session.read_bytes += part.end - part.start;
+                read_bytes.fetch_add(part.end - part.start, Ordering::Relaxed);
             }
         }
     }

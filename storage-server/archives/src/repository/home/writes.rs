@@ -4,7 +4,7 @@
 //! an acknowledged object. So a deletion continues only if its client is still waiting, and if no put of its object has begun
 //! since it reached the first server. That server sends the age of the deletion as its data.
 
-use std::time::Duration;
+use std::{sync::atomic::Ordering, time::Duration};
 
 use bursar_domain::{
     repository::{Access, ClientReport},
@@ -246,7 +246,7 @@ impl Gate {
             copy.remove(visible.into_iter().map(Stored::name).collect())?;
             copy.session.runs.lock_released(key.id);
             if !copy.catalogue().has_locks() {
-                copy.session.read_bytes = 0;
+                copy.session.read_bytes.store(0, Ordering::Relaxed);
             }
             self.report_healing(copy, pass, key.kind);
             self.report_locks(copy);

@@ -1,15 +1,13 @@
 //! The plan for the format `objects`, which has no trash, and in which a name can get other contents.
 //!
 //! An object goes for good, so that needs two proofs: the peer includes the own head, and it names the deletion. A head alone is not
-//! enough, because a virtual machine that is resumed twice repeats its positions. [`Planner::is_superseded`] has the exceptions.
+//! enough, because a virtual machine that is resumed twice repeats its positions. If the peer cannot name the deletion, the file is
+//! kept as lost.
 
-use bursar_protocol::{ObjectInfo, ObjectName};
+use bursar_protocol::ObjectName;
 
 use super::{Mode, NewObject, Plan, Planner};
-use crate::{
-    merge::conflict_name,
-    state::{Change, Entry, Head, removal},
-};
+use crate::state::{Change, Entry, Head, removal};
 
 const NEW_NAMES: usize = 0;
 /// They come last, so that the copy has the former contents under their conflict name by then.
@@ -19,6 +17,7 @@ impl Planner<'_> {
     /// `None` if the own copy has an object that the peer has neither kept nor deleted.
     pub(super) fn plan_objects(&self) -> Option<Plan> {
         let Self { own, offer, mode, .. } = *self;
+        let has_forgotten = offer.state.has_forgotten_removals_since(own.head());
         let mut plan = Plan::default();
         for (name, offered) in offer.state.others() {
             let object = NewObject::of(name.clone(), offered, None);
@@ -30,8 +29,12 @@ impl Planner<'_> {
                 Some(entry) if entry.hash.is_none() && mode == Mode::Join => {}
                 Some(_) if mode == Mode::Join => self.keep_both(&mut plan, object),
                 Some(entry) if entry.hash.is_none() => self.add_to(&mut plan.additions[REPLACEMENTS], object),
-                Some(entry) if self.is_superseded(name, entry) => {
+                Some(entry) if self.is_known_to_be_deleted(name, entry) => {
                     plan.damaged_removals.extend(self.damaged.get(name).cloned());
+                    self.add_to(&mut plan.additions[REPLACEMENTS], object);
+                }
+                Some(_) if has_forgotten => {
+                    plan.unnamed_removals.push(name.clone());
                     self.add_to(&mut plan.additions[REPLACEMENTS], object);
                 }
                 Some(_) => return None,
@@ -39,10 +42,14 @@ impl Planner<'_> {
         }
         if mode != Mode::Join {
             for (name, entry) in self.objects_absent_at_peer() {
-                if !self.is_superseded(name, entry) {
-                    return None;
-                }
-                let removals = if self.damaged.contains(name) { &mut plan.damaged_removals } else { &mut plan.removals };
+                let is_known = self.is_known_to_be_deleted(name, entry);
+                let removals = match entry.hash {
+                    None if is_known || own.head() != Head::UNKNOWN => &mut plan.unnamed_removals,
+                    Some(_) if is_known && self.damaged.contains(name) => &mut plan.damaged_removals,
+                    Some(_) if is_known => &mut plan.removals,
+                    Some(_) if has_forgotten => &mut plan.unnamed_removals,
+                    _ => return None,
+                };
                 removals.push(name.clone());
             }
         }
@@ -53,12 +60,11 @@ impl Planner<'_> {
 
     /// The own object keeps its name. The removal lets a mirror with the other contents follow.
     fn keep_both(&self, plan: &mut Plan, object: NewObject) {
-        let Some(info) = object.info() else { return };
-        let ObjectInfo { ref name, hash, .. } = info;
-        plan.history.push(Change::Removal(removal(name, hash), self.own.head().number()));
-        let kept = conflict_name(&info);
-        if self.own.get(&kept) != Some(object.entry) {
-            self.add_to(&mut plan.additions[NEW_NAMES], NewObject { conflict_name: Some(kept), ..object });
+        let Some(hash) = object.entry.hash else { return };
+        plan.history.push(Change::Removal(removal(&object.name, hash), self.own.head().number()));
+        let kept = object.under_conflict_name();
+        if self.own.get(kept.own_name()) != Some(kept.entry) {
+            self.add_to(&mut plan.additions[NEW_NAMES], kept);
         }
     }
 
@@ -72,19 +78,14 @@ impl Planner<'_> {
     }
 
     /// Whether the device has deleted an own object, which the peer lacks or has with other contents.
-    fn is_superseded(&self, name: &ObjectName, entry: Entry) -> bool {
+    fn is_known_to_be_deleted(&self, name: &ObjectName, entry: Entry) -> bool {
         let Self { own, offer, mode, .. } = *self;
         // The source of a move still has its objects, and recent changes follow exactly the own position.
         if mode == Mode::Replace || !offer.is_whole {
             return true;
         }
-        let is_ancestor = own.head() != Head::UNKNOWN;
-        match entry.hash {
-            // A mirror without a history still follows its source. A home can have got the object again.
-            Some(_) => offer.state.has_removed(name, entry) && (is_ancestor || mode == Mode::Follow),
-            // Its file is kept as lost.
-            None => is_ancestor,
-        }
+        // A mirror without a history still follows its source. A home can have got the object again.
+        offer.state.has_removed(name, entry) && (own.head() != Head::UNKNOWN || mode == Mode::Follow)
     }
 
     /// Each copy must be able to explain all deletions to a third one, also those of objects that it never had.

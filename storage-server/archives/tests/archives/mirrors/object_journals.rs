@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, fs, time::Duration};
 
 use bursar_archives::{OnDamage, Pair, Repaired, Source, copy_with, merge};
 use bursar_domain::{
+    Hash,
     archive::{Damage, Report},
     archive_move::{Progress, Route},
     mirror::{Link, Role},
@@ -253,6 +254,44 @@ async fn older_mirror_follows_deletions_that_are_not_recent() {
     assert_eq!(objects(&sites.mirror), ["kept"]);
 }
 
+/// Writes the journal that the home would have after a million further puts and deletions. It has only these objects.
+fn skip_a_million_changes(source: &mut Server, kept: &[(&str, usize)]) {
+    let path = source.disk.path(&format!("{}/journal.objects", HOME.copy));
+    let journal = fs::read_to_string(&path).unwrap();
+    let run = &journal.rsplit_once(" head ").unwrap().1[..16];
+    let mut facts = vec!["bursar journal 1 objects".to_owned()];
+    facts.extend(kept.iter().map(|(name, size)| format!("put {name} {size} {}", object(name, *size).0.hash)));
+    facts.push(format!("removal {} 500000", Hash::ZERO));
+    facts.push(format!("head {run}.1000000.0 none"));
+    facts.push("commit 0 2000000 objects".to_owned());
+    let text = String::from_iter(facts.iter().map(|fact| format!("{:.8} {fact}\n", Hash::of(fact.as_bytes()).to_string())));
+    fs::write(path, &text).unwrap();
+    fs::write(source.disk.mirrors.path().join(HOME.copy.to_string()), text).unwrap();
+    source.restart();
+}
+
+#[tokio::test(start_paused = true)]
+async fn forgotten_deletions_stay_in_force_on_older_disks() {
+    let mut sites = with_journals(&["deleted", "kept", "replaced"]).await;
+    let older = sites.source.disk.snapshot();
+    sites.source.delete("deleted").await.unwrap();
+    sites.source.delete("replaced").await.unwrap();
+    sites.source.put("replaced", 20).await.unwrap();
+    skip_a_million_changes(&mut sites.source, &[("kept", 10), ("replaced", 20)]);
+
+    sites.sync().await;
+    sites.source.disk.roll_back(&older);
+    sites.source.restart();
+
+    assert_eq!(sites.source.damage().await, damaged(1, "replaced"));
+    assert_eq!(sites.source.mirrors.repair(HOME.copy).await.unwrap(), repaired(1, "replaced", false));
+    for server in [&sites.source, &sites.mirror] {
+        assert_eq!(listed(server).await, ["kept", "replaced"]);
+        let files = server.disk.names(&server.home().to_string());
+        assert_eq!(files, ["journal.objects", "lost.deleted", "lost.replaced", "object.kept", "object.replaced"]);
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn older_home_takes_the_deletions_from_its_mirror() {
     let mut sites = with_journals(&["deleted", "kept"]).await;
@@ -441,16 +480,21 @@ async fn move_outlasts_deletions_and_takes_their_records_along() {
 
 #[tokio::test(start_paused = true)]
 async fn merge_of_an_ancestor_brings_nothing_back() {
-    let Sites { source, .. } = with_journals(&["deleted", "kept"]).await;
-    source.copy().await.unwrap();
-    let mut client = source.client_with(Ticket { fence: generation(11), ..source.ticket(Access::Backup) }).await;
-    client.delete(&"deleted".parse().unwrap()).await.unwrap();
+    for is_deletion_forgotten in [false, true] {
+        let Sites { mut source, .. } = with_journals(&["deleted", "kept"]).await;
+        source.copy().await.unwrap();
+        let mut client = source.client_with(Ticket { fence: generation(11), ..source.ticket(Access::Backup) }).await;
+        client.delete(&"deleted".parse().unwrap()).await.unwrap();
+        if is_deletion_forgotten {
+            skip_a_million_changes(&mut source, &[("kept", 10)]);
+        }
 
-    let pair = Pair { id: MOVE, leftover: ROUTE.to, home: HOME };
-    let terms = MergeTerms { fence: generation(20), reserve_percent: 0 };
-    merge(pair, terms, Source::Local(source.disk.store.clone()), &source.target.store).await.unwrap();
+        let pair = Pair { id: MOVE, leftover: ROUTE.to, home: HOME };
+        let terms = MergeTerms { fence: generation(20), reserve_percent: 0 };
+        merge(pair, terms, Source::Local(source.disk.store.clone()), &source.target.store).await.unwrap();
 
-    assert_eq!(objects(&source), ["kept"]);
+        assert_eq!(objects(&source), ["kept"]);
+    }
 }
 
 /// A seeded history of one device and two machines, either of which can return to any earlier state while the other is in sync.

@@ -81,7 +81,10 @@ async fn archive_keeps_its_format_and_the_files_of_a_repository() {
 
         let pack = objects(&repository).remove(0);
         let files = archive.disk.names(&archive.home().to_string());
-        assert_eq!(files, ["journal.objects", &format!("object.{pack}"), "object.notes"]);
+        let journal = files[2].strip_prefix("object.").filter(|name| name.starts_with("journal.conflict-")).unwrap();
+        assert_eq!(files, ["journal.objects", &format!("object.{pack}"), &format!("object.{journal}"), "object.notes"]);
+        let records = archive.get(journal, ByteRange::ALL).await.unwrap();
+        assert!(String::from_utf8_lossy(&records).contains(&format!(" put {pack} 10 ")));
         assert_eq!(archive.get(&pack, ByteRange::ALL).await.unwrap(), object("pack", 10).1);
     }
 }
