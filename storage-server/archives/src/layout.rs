@@ -9,7 +9,7 @@
 //! <copy>/inventory                 the objects that a copy without a journal must hold
 //! <copy>/label                     the device that it belongs to
 //! <copy>/damaged.<name>            empty: the object was found damaged
-//! <copy>/lost.<name>               what is left of an object after an accepted loss, or a file that was in the way of its repair
+//! <copy>/lost.<name>               the file of an object that was given up, replaced by a repair, or deleted without a proof
 //! <copy>/seal.<generation>         empty: a move has sealed the copy
 //! <copy>/upload.<anything>         temporary
 //! <copy>/part.<name>               the beginning of an object from another copy
@@ -157,6 +157,7 @@ pub(crate) fn remove_deleted(root: &dyn Folder, copy: CopyId) -> io::Result<Dele
     } else {
         keep_foreign(root, copy, &deleted)?
     }
+    root.sync()?;
     Ok(Deletion::Done)
 }
 

@@ -53,6 +53,7 @@ impl Change {
             Self::History(Fact::Horizon(time)) => format!("horizon {}", time.0),
             Self::History(Fact::Gap(until)) => format!("gap {}", until.0),
             Self::History(Fact::Synced(until)) => format!("synced {}", until.0),
+            Self::History(Fact::Forgotten(number)) => format!("forgotten {number}"),
             Self::History(Fact::Corrected { first, last }) => format!("corrected {} {}", first.0, last.0),
             Self::History(Fact::Point(RestorePoint { at, is_weekly, is_monthly, clock })) => {
                 format!("restore-point {} {is_weekly} {is_monthly} {}", at.0, or_none(clock.map(|clock| clock.0)))
@@ -92,6 +93,7 @@ impl Fact {
             ["horizon", horizon] => Self::Horizon(time(horizon)?),
             ["gap", until] => Self::Gap(time(until)?),
             ["synced", until] => Self::Synced(time(until)?),
+            ["forgotten", number] => Self::Forgotten(number.parse().ok()?),
             ["corrected", first, last] => Self::Corrected { first: time(first)?, last: time(last)? },
             ["restore-point", at, is_weekly, is_monthly, clock] => Self::Point(RestorePoint {
                 at: time(at)?,

@@ -181,11 +181,8 @@ impl State {
 
     /// Whether the device has deleted more objects since an included head than the copy can name.
     pub(crate) fn has_forgotten_removals_since(&self, older: Head) -> bool {
-        let Some(position) = older.position.filter(|_| self.keeps_removals()) else { return false };
-        // Each deletion has a position of its own.
-        self.head().number().saturating_sub(position.number) > OBJECTS_MAX
-            && self.includes(older)
-            && self.removals.iter().flat_map(BTreeMap::values).min() >= Some(&position.number)
+        let Some(position) = older.position else { return false };
+        self.history().is_some_and(|history| history.forgotten_until >= Some(position.number) && history.includes(older))
     }
 
     /// Whether a file with this header is that of a deleted object. A disk in an older state brings such files back.
@@ -468,6 +465,9 @@ impl State {
             for (_, removal) in &by_age[..SPARE_REMOVALS_MAX] {
                 removals.remove(removal);
             }
+            if let Some(history) = &mut self.history {
+                history.apply(Fact::Forgotten(by_age[SPARE_REMOVALS_MAX - 1].0));
+            }
         }
     }
 
@@ -515,6 +515,7 @@ mod tests {
         for number in 0..=OBJECTS_MAX + forgotten {
             state.apply(&Change::Removal(key(number), number));
         }
+        assert_eq!(state.history().and_then(|history| history.forgotten_until), Some(forgotten - 1));
         let removals = state.removals.expect("the format has them");
         assert_eq!(removals.len() as u64, OBJECTS_MAX + 1);
         assert_eq!(removals.values().min(), Some(&forgotten));

@@ -299,7 +299,7 @@ impl Replica<'_> {
         let object = ObjectInfo::of(lost_records(), &journal);
         let name = conflict_name(&object);
         let object = ObjectInfo { name: name.clone(), ..object };
-        let upload = self.store.begin_upload(self.copy, Author::Device { fence }, object, self.limits).await?;
+        let upload = self.store.begin_upload(self.copy, Author::Merge { fence }, object, self.limits).await?;
         self.store.commit(self.store.write(upload, vec![journal.into()]).await?).await?;
         self.store.verify(self.copy, &name).await?;
         Ok(())

@@ -29,7 +29,7 @@ pub struct Repository {
     pub(super) stored: BTreeSet<ObjectKey>,
     /// Those that were ever acknowledged.
     pub(crate) acknowledged: BTreeSet<ObjectKey>,
-    /// Those that a client has ever begun to delete.
+    /// Those that a client has begun to delete in the present era. A later put takes one out again.
     pub(crate) deleted: BTreeSet<ObjectKey>,
     /// Those that a fault has damaged in the home or in the mirror, while the other copy had them.
     pub(crate) damaged: BTreeSet<ObjectKey>,
@@ -134,10 +134,12 @@ impl Repository {
         self.credential = None;
         self.rollbacks.push(to);
         self.stored.clear();
+        self.deleted.clear();
     }
 
     pub(super) fn acknowledge(&mut self, key: ObjectKey, era: usize) {
         self.acknowledged.insert(key);
+        self.deleted.remove(&key);
         if era == self.rollbacks.len() {
             self.stored.insert(key);
         }

@@ -68,6 +68,8 @@ pub(crate) enum Fact {
     Gap(Timestamp),
     /// See [`History::synced_until`].
     Synced(Timestamp),
+    /// See [`History::forgotten_until`].
+    Forgotten(u64),
     /// A correction has moved the times from `first` to `last`. The names of files still have them.
     Corrected {
         first: Timestamp,
@@ -89,6 +91,8 @@ pub(crate) struct History {
     pub(crate) gap_until: Option<Timestamp>,
     /// While a sync has not ended: this copy has got all objects that the peer had stored up to this time.
     pub(crate) synced_until: Option<Timestamp>,
+    /// The highest number of a [removal](super::State::removals) that this copy, or one that it has followed, has forgotten.
+    pub(super) forgotten_until: Option<u64>,
     /// The restore points whose objects the copy has, by their time.
     pub(crate) points: BTreeMap<Timestamp, RestorePoint>,
     /// Covers all times that were corrected.
@@ -204,7 +208,8 @@ impl History {
         let rollbacks = self.rollbacks.iter().copied().map(Fact::Rollback);
         let points = self.points.values().copied().map(Fact::Point);
         let own = self.gap_until.map(Fact::Gap).into_iter().chain(self.synced_until.map(Fact::Synced));
-        runs.chain(rollbacks).chain(corrected).chain(points).chain(own).chain([Fact::Horizon(self.horizon)])
+        let forgotten = self.forgotten_until.map(Fact::Forgotten);
+        runs.chain(rollbacks).chain(corrected).chain(points).chain(own).chain(forgotten).chain([Fact::Horizon(self.horizon)])
     }
 
     /// Whether the time in the name of a file can be that of a clock that was ahead.
@@ -239,6 +244,7 @@ impl History {
             Fact::Horizon(horizon) => self.horizon = self.horizon.max(horizon),
             Fact::Gap(until) => self.gap_until = self.gap_until.max(Some(until)),
             Fact::Synced(until) => self.synced_until = Some(until),
+            Fact::Forgotten(number) => self.forgotten_until = self.forgotten_until.max(Some(number)),
             Fact::Corrected { first, last } => {
                 let (start, end) = self.corrected.take().map_or((first, last), RangeInclusive::into_inner);
                 self.corrected = Some(start.min(first)..=end.max(last));

@@ -62,8 +62,8 @@ impl LockedCopy<'_> {
     pub(super) fn audit_suspects(&mut self, suspects: Vec<ObjectName>) -> io::Result<()> {
         let folder = &*self.folder;
         let mut sections = Sections::of(folder)?;
-        let inventories = Inventories::of(self.store, self.id, Some(folder));
-        let Records { state: mut reread, suspects: outdated, mut forgotten, mut tails, has_gaps, are_complete } =
+        let mut inventories = Inventories::of(self.store, self.id, Some(folder));
+        let Records { state: mut reread, suspects: outdated, forgotten, mut tails, has_gaps, are_complete } =
             self.read_records(&inventories)?;
         let state = reread.as_mut().unwrap_or(&mut self.state);
         let known = self.store.account(|accounts| accounts.get(self.id).map(Markers::of));
@@ -97,9 +97,11 @@ impl LockedCopy<'_> {
             let is_deleted = |change: &mut Change| matches!(change, Change::Put(name, found) if state.is_deleted(name, *found));
             remove_deleted_files(folder, changes.extract_if(.., is_deleted).filter_map(|change| change.object().cloned()));
         }
-        forgotten.retain(|name, entry| read_entry(folder, name).is_ok_and(|found| found == Some(*entry)));
-        changes.retain(|change| change.object().is_none_or(|name| !forgotten.contains_key(name)));
-        set_deleted_files_aside(folder, forgotten.keys());
+        changes.retain(|change| !matches!(change, Change::Put(name, found) if forgotten.get(name) == Some(found)));
+        if set_deleted_files_aside(folder, &forgotten).is_err() {
+            // Only the older journal shows which files these are, so it must stay for the next audit.
+            inventories = Inventories::of(self.store, self.id, None);
+        }
         let is_removed = |name: &&ObjectName| state.is_spare(name) || self.writer.unrecorded_deletions.contains(name);
         changes.extend(vanished.iter().filter(is_removed).cloned().map(Change::Delete));
         if state.head().position.is_some() && changes.iter().any(|change| needs_position(state, change)) {

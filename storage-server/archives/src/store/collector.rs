@@ -1,6 +1,9 @@
 //! Removes objects, whole copies and temporary files. No other code takes an object from a complete copy.
 
-use std::{collections::BTreeSet, io, mem};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io, mem,
+};
 
 use bursar_domain::{archive::CopyId, repository::Terms};
 use bursar_net::Folder;
@@ -10,8 +13,9 @@ use tracing::{debug, info, warn};
 use super::{ArchiveStore, CopyLock, LockedCopy, StoreError, commit::Edit};
 use crate::{
     layout::{self, Deletion, LOST, OBJECT, UPLOAD, file_name, if_found, incoming_name, sync_copy},
+    object::read_entry,
     shards::{FilePath, sync_shards},
-    state::{Change, Fact, Stored},
+    state::{Change, Entry, Fact, Stored},
 };
 
 /// The file of an upload, or of a removed object. `Drop` cannot wait for the disk, so it leaves the file to [`ArchiveStore::sweep`].
@@ -105,12 +109,17 @@ pub(super) fn remove_deleted_files(folder: &dyn Folder, names: impl Iterator<Ite
 }
 
 /// Like [`remove_deleted_files`], for deletions that the journal no longer names. The files are kept as lost.
-pub(super) fn set_deleted_files_aside<'n>(folder: &dyn Folder, names: impl Iterator<Item = &'n ObjectName>) {
-    let renamed = names.filter(|name| folder.rename(&file_name(OBJECT, name), &file_name(LOST, name)).is_ok()).count();
-    if renamed > 0 {
-        info!(files = renamed, "renamed the files of objects that their device has deleted long ago to lost.NAME");
-        let _renamed_again_if_they_return = sync_copy(folder);
+pub(super) fn set_deleted_files_aside(folder: &dyn Folder, deleted: &BTreeMap<ObjectName, Entry>) -> io::Result<()> {
+    if deleted.is_empty() {
+        return Ok(());
     }
+    for (name, entry) in deleted {
+        if read_entry(folder, name)? == Some(*entry) {
+            folder.rename(&file_name(OBJECT, name), &file_name(LOST, name))?;
+        }
+    }
+    info!(objects = deleted.len(), "renamed the files of objects that their device has deleted long ago to lost.NAME");
+    sync_copy(folder)
 }
 
 impl LockedCopy<'_> {

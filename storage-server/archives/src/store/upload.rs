@@ -25,6 +25,10 @@ pub(crate) enum Author {
     Device {
         fence: Generation,
     },
+    /// Like `Device`, but the archive can have any number of objects, because they are in the fleet already.
+    Merge {
+        fence: Generation,
+    },
     /// It restores what the inventory already has, so a seal does not stop it.
     Repair,
 }
@@ -135,13 +139,13 @@ impl LockedCopy<'_> {
     ) -> Result<(), StoreError> {
         self.check_put(author, &object)?;
         let advances = if self.state.has_object_journal() {
-            matches!(author, Author::Device { .. })
+            !matches!(author, Author::Repair)
         } else {
             Stored::parse(&object.name).is_some_and(|file| !file.is_lock()) && self.state.get(&object.name).is_none()
         };
         let new = NewFile { file: temporary.name.clone(), object, periods: None };
         let edit = match author {
-            Author::Device { .. } => Edit::Put(new),
+            Author::Device { .. } | Author::Merge { .. } => Edit::Put(new),
             Author::Repair => Edit::Repair(new),
         };
         self.commit([edit].into_iter().chain(advances.then_some(Edit::Advance)).collect())?;
@@ -152,7 +156,7 @@ impl LockedCopy<'_> {
     fn check_put(&mut self, author: Author, object: &ObjectInfo) -> Result<(), StoreError> {
         let name = &object.name;
         match author {
-            Author::Device { fence } => self.check_seal(fence)?,
+            Author::Device { fence } | Author::Merge { fence } => self.check_seal(fence)?,
             Author::Repair if self.may_repair(object)? => return Ok(()),
             Author::Repair => return Err(Code::ObjectExists.because(format!("object {name} needs no repair")).into()),
         }
@@ -170,7 +174,8 @@ impl LockedCopy<'_> {
         // A mirror can have more objects, and a restore from it needs a lock. Those have their own limit.
         let is_lock = self.state.has_restic_journal() && Stored::parse(name).is_some_and(Stored::is_lock);
         let objects = self.state.size().objects;
-        if self.state.get(name).is_none() && objects >= self.state.objects_max() && !is_lock {
+        let is_limited = matches!(author, Author::Device { .. }) && !is_lock;
+        if self.state.get(name).is_none() && objects >= self.state.objects_max() && is_limited {
             return Err(Code::TooManyObjects.because(format!("the archive has {objects} objects")).into());
         }
         Ok(())

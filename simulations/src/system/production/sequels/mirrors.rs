@@ -363,7 +363,7 @@ impl Operator<'_> {
         let backups = self.system.workload().backups();
         let is_pruned = |key| backups.repositories.iter().any(|it| it.archive == archive && it.deleted.contains(&key));
         let is_deleted = |file: &str| {
-            StoredFile::parse(file).is_some_and(|file| is_pruned(file.key))
+            StoredFile::parse(file).is_some_and(|stored| is_pruned(stored.key) && !found.contains_key(file))
                 || object_of_file(file).is_some_and(|name| backups.deletions.contains(&(archive, name)))
         };
         match expected.iter().find(|(name, contents)| found.get(*name) != Some(contents) && !is_deleted(name)) {

@@ -261,7 +261,7 @@ fn skip_a_million_changes(source: &mut Server, kept: &[(&str, usize)]) {
     let run = &journal.rsplit_once(" head ").unwrap().1[..16];
     let mut facts = vec!["bursar journal 1 objects".to_owned()];
     facts.extend(kept.iter().map(|(name, size)| format!("put {name} {size} {}", object(name, *size).0.hash)));
-    facts.push(format!("removal {} 500000", Hash::ZERO));
+    facts.push("forgotten 500000".to_owned());
     facts.push(format!("head {run}.1000000.0 none"));
     facts.push("commit 0 2000000 objects".to_owned());
     let text = String::from_iter(facts.iter().map(|fact| format!("{:.8} {fact}\n", Hash::of(fact.as_bytes()).to_string())));
