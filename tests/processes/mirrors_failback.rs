@@ -119,6 +119,8 @@ async fn unchanged_home_follows_the_prune_of_its_successor() {
     assert!(!laptop.shell.run("bursar destination failback vault --yes --wait").status.success(), "the site is down");
     laptop.vault.servers[0].start();
     until_firing(&laptop.vault, &["failback_needed"]).await;
+    let shown = laptop.vault.run(&format!("archive show {HOME}"));
+    assert!(shown.contains(&format!("needed: the backups since the promotion are in archive {MIRROR}")), "{shown}");
 
     laptop.vault.run("archive failback laptop --yes --wait");
 

@@ -68,7 +68,8 @@ async fn rollback_undoes_the_work_of_a_hijacked_device() {
     for command in ["accept-deletions laptop", "empty-trash laptop", "quota laptop 1GB"] {
         laptop.shell.output_of(&format!("bursar archive {command} --dry-run"));
     }
-    laptop.shell.output_of(&format!("bursar archive rollback laptop --to {} --yes --wait", before.trim()));
+    let shown = laptop.shell.output_of(&format!("bursar archive rollback laptop --to {} --yes --wait", before.trim()));
+    assert!(shown.lines().any(|line| line.split_whitespace().eq(["snapshots", "1"])), "{shown}");
     assert_eq!(laptop.raw("laptop").send("GET", "config", "").await.status, 401, "the credential is revoked");
     laptop.shell.output_of("bursar credential add laptop --out renewed");
     laptop.until_in_force().await;
@@ -102,7 +103,8 @@ async fn export_selects_a_time_and_leaves_out_damaged_objects() {
     let archive = format!("$(find {} -name 'object.data.{id}.*' -printf %h)", disks.join(" "));
     laptop.shell.output_of(&format!("cp -r {archive} copy && sed -i 's/a later pack/a wrong pack/' copy/object.data.{id}.*"));
 
-    laptop.shell.output_of(&format!("bursar archive export copy --at {} --out earlier", before.trim()));
+    let exported = laptop.shell.output_of(&format!("bursar archive export copy --at {} --out earlier", before.trim()));
+    assert!(exported.contains("with 1 snapshot, last backup 20"), "{exported}");
     let damaged = laptop.shell.run("bursar archive export copy --out latest");
     let printed = format!("{}{}", String::from_utf8_lossy(&damaged.stdout), stderr_of(&damaged));
     assert!(!damaged.status.success() && printed.contains(&id[..8]), "{printed}");

@@ -71,18 +71,18 @@ fn effects(state: &domain::State, id: ArchiveId, records: &[Record]) -> Vec<Warn
     let device = NamedObject::of(state, former.device.into());
     let home = NamedObject::of(state, former.destination.into());
     let other = NamedObject::of(state, live.destination.into());
-    warn("new_home", format!("The {device} must back up to {home} again, which takes its backups from {other}."));
+    warn("new_home", format!("The {device} must back up to {home} again. Its backups in {other} are copied there."));
     for record in records {
         let Event::Archive(archive::Event::Repository { archive, event }) = &record.event else { continue };
         match event {
             repository::Event::CredentialsReinstated { credentials } => {
                 let count = counted(credentials.len() as u64, "credential");
-                warn("credentials_reinstated", format!("The files of {device} from before the promotion work again ({count})."));
+                warn("credentials_reinstated", format!("The {device} can use its {count} from before the promotion again."));
             }
             repository::Event::CredentialsRevoked { credentials } if *archive == live.id => {
                 let count = counted(credentials.len() as u64, "credential");
                 let detail =
-                    format!("The files that {device} has got since the promotion are revoked ({count}). A running backup fails.");
+                    format!("The {device} loses the {count} that it has got since the promotion. A running backup fails.");
                 warn("credentials_revoked", detail);
             }
             _ => {}

@@ -226,6 +226,10 @@ async fn show(session: &mut Session<'_>, archive: &ArchiveReference, version: &V
         let points = session.read_if_supported(&restore_points::path(&archive), version).await?;
         details.insert(row + 1, ("restore points", restore_points::summary(&points)));
     }
+    if let Some(state) = failback::describe(session, &archive, version).await? {
+        let row = details.iter().position(|(name, _)| *name == "state").map_or(details.len(), |row| row + 1);
+        details.insert(row, ("failback", state));
+    }
     session.show(&ArchiveWithIntegrity { archive, integrity }, || output::details(details))?;
     session.show_version(version)
 }

@@ -11,7 +11,7 @@ use crate::{
     object::{ObjectReader, is_damage},
     record_file::{Contents, RecordFile},
     shards::Sections,
-    state::{Entry, Expiry, State, Stored},
+    state::{Entry, Expiry, Object, State, Stored},
 };
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,6 +27,8 @@ pub struct Exported {
 #[derive(Clone, Debug)]
 pub struct CheckedExport {
     pub exported: Exported,
+    /// When each exported snapshot arrived. It shows whether the copy is a stale one.
+    pub snapshots: Vec<Timestamp>,
     /// The journal does not tell for all files whether they are in the trash.
     pub has_damaged_journal: bool,
     /// Objects that the repository had at the chosen time can have expired.
@@ -56,8 +58,11 @@ pub fn export_checked(copy: &dyn Folder, at: Option<Timestamp>, out: &dyn Folder
     let Contents { mut state, has_gaps, .. } = read_records(copy).map_err(ExportError::Read)?;
     add_unrecorded_files(copy, &mut state, has_gaps).map_err(ExportError::Read)?;
     let expiry = Expiry { horizon: state.horizon(), points: state.restore_points() };
+    let exported = write_repository(copy, &state, at, out)?;
+    let snapshots = state.catalogue().list(ObjectKind::Snapshots, at).filter(|it| !exported.damaged.contains(&it.key()));
     Ok(CheckedExport {
-        exported: write_repository(copy, &state, at, out)?,
+        snapshots: snapshots.map(Object::arrived).collect(),
+        exported,
         has_damaged_journal: has_gaps,
         has_expired: at.is_some_and(|at| !expiry.has_state_at(at)),
     })

@@ -140,7 +140,11 @@ impl Repositories {
             self.0.host.find_home(repository).await
         };
         let found = match timeout(AUTHORITY_TIMEOUT, ask_authority).await {
-            Ok(Ok(None)) => return Err(Code::TicketInvalid.because("the repository was deleted or is lost")),
+            Ok(Ok(None)) => {
+                let detail = "no repository has this URL. After a failback, use the URL and the credential from before the promotion. \
+                              Otherwise the repository was deleted or is lost";
+                return Err(Code::TicketInvalid.because(detail));
+            }
             Ok(Ok(home)) => home,
             _ if routes.with(repository, |route| take_turn(&mut route.peers_asked_at, PEER_SEARCH_INTERVAL)) => {
                 self.ask_servers(request, attempt).await

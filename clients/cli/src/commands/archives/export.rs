@@ -8,7 +8,11 @@ use std::{
 
 use bursar_archives::{CheckedExport, ExportError, Exported, export_checked};
 use bursar_net::{DiskVolumes, Folder, Volumes, shell::quoted_path};
-use bursar_wire::{sizes, times::timestamp, wording::counted};
+use bursar_wire::{
+    sizes,
+    times::{rfc3339, timestamp},
+    wording::counted,
+};
 use clap::Args;
 use serde_json::json;
 
@@ -55,12 +59,22 @@ impl Export {
             let concerned = if matches!(error, ExportError::Write(_)) { &self.out } else { &self.copy };
             Failure::new(Exit::Failed, format!("Cannot export {}: {error}.", self.copy.display()), list(concerned))
         })?;
-        let CheckedExport { exported: Exported { objects, bytes, damaged }, has_damaged_journal, has_expired } = checked;
+        let CheckedExport { exported: Exported { objects, bytes, damaged }, snapshots, has_damaged_journal, has_expired } =
+            checked;
+        let last_backup_at = snapshots.iter().max().copied().map(rfc3339);
         let (damaged, check): (Vec<_>, _) =
             (damaged.iter().map(ToString::to_string).collect(), format!("restic -r {} check", quoted_path(&self.out)));
         console.line(&match format {
-            Format::Json => output::json(&json!({ "objects": objects, "bytes": bytes, "damaged": damaged })),
-            Format::Table => format!("exported {} ({}); next: {check}", counted(objects, "object"), sizes::display(bytes)),
+            Format::Json => output::json(&json!({
+                "objects": objects, "bytes": bytes, "damaged": damaged, "snapshots": snapshots.len(), "last_backup_at": last_backup_at,
+            })),
+            Format::Table => format!(
+                "exported {} ({}) with {}{}; next: {check}",
+                counted(objects, "object"),
+                sizes::display(bytes),
+                counted(snapshots.len() as u64, "snapshot"),
+                last_backup_at.map(|time| format!(", last backup {time}")).unwrap_or_default()
+            ),
         })?;
         if has_damaged_journal {
             let message = "The journal of the copy is damaged, so the export can lack objects, and can have deleted ones.";

@@ -64,6 +64,22 @@ fn path(archive: &Archive) -> String {
     format!("{}/failback", archive.api_path())
 }
 
+/// `None` unless another archive has the backups since a promotion in place.
+pub(super) async fn describe(
+    session: &mut Session<'_>,
+    archive: &Archive,
+    version: &VersionOptions,
+) -> Result<Option<String>, Failure> {
+    let ArchiveFailback { successor, running, .. } = session.read_if_supported(&path(archive), version).await?;
+    Ok(successor.map(|successor| {
+        if running {
+            format!("running: the home is taking the backups of archive {successor}")
+        } else {
+            format!("needed: the backups since the promotion are in archive {successor}")
+        }
+    }))
+}
+
 async fn awaiting(session: &Session<'_>) -> Result<Vec<Archive>, Failure> {
     matching(session, &VersionOptions::default(), AWAITING.to_owned()).await
 }

@@ -155,7 +155,7 @@ fn next_steps(session: &mut Session<'_>, promoted: &[Archive]) -> Result<(), Fai
     let (kept, repositories): (Vec<_>, Vec<_>) = repositories.into_iter().partition(can_write);
     if !kept.is_empty() {
         session.console.eprintln(
-            "The devices keep their files. The alert `devices_locked_out` lists those that cannot back up yet, with the remedy.",
+            "The credentials stay valid. The alert `devices_locked_out` lists the devices that cannot back up yet, with the remedy.",
         )?;
         session.console.eprintln(&format!("next: bursar archive list --filter locked_out=on{}", session.connection))?;
     }

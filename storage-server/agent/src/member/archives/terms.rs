@@ -12,7 +12,7 @@ use tracing::{info, warn};
 use super::{
     Archives,
     jobs::{Backoff, Job, JobError, repeat_report},
-    journals,
+    journals, usage,
 };
 
 /// `may_delete` is whether the projection is confirmed. The task is started again when that changes.
@@ -77,6 +77,7 @@ async fn attempt(archives: &Archives, mut terms: Terms, may_delete: bool) -> Res
     let terms = archives.stores.terms.store(terms).await?;
     let (copy, local) = (terms.home.copy, archives.stores.get(terms.home.store_point).ok_or("the store point was removed")?);
     journals::convert(archives, &local.store, &terms).await;
+    let has_rollback = terms.rollback.is_some();
     let has_acceptance = terms.acceptance.is_some();
     if has_acceptance && !may_delete {
         return pending().await;
@@ -108,6 +109,10 @@ async fn attempt(archives: &Archives, mut terms: Terms, may_delete: bool) -> Res
     }
     let last_deletion = local.store.usage(&terms).await?.last_deletion.unwrap_or(terms.trash_horizon);
     let restore_points = local.store.restore_points(&terms).await?;
+    if has_rollback {
+        // With the receipt, so that the operator's command shows the snapshots that have returned.
+        usage::report(archives, &local.store, copy).await?;
+    }
     local.store.note_usage(copy);
     let credentials = terms.credentials.iter().map(|credential| credential.id).collect();
     let restrictions = terms.credentials.iter().filter_map(|it| Some((it.id, it.restriction?))).collect();

@@ -52,7 +52,7 @@ pub(super) async fn run(archives: &Archives, store: &ArchiveStore) -> Infallible
     }
 }
 
-async fn report(archives: &Archives, store: &ArchiveStore, copy: CopyId) -> Result<(), ArchiveRefusal> {
+pub(super) async fn report(archives: &Archives, store: &ArchiveStore, copy: CopyId) -> Result<(), ArchiveRefusal> {
     let Some(terms) = archives.stores.terms.of_copy(copy) else { return Ok(()) };
     let is_seventh = archives.has_seventh_level().await;
     let usage = store.usage(&terms).await?;
