@@ -220,7 +220,8 @@ impl Service {
         let applied = self.authority.submit(submission, deadline).await?;
         let source = if applied.repeated { OutcomeSource::Repeated } else { OutcomeSource::Decided };
         let state = self.authority.latest();
-        if applied.outcome.is_ok() && state.revision() < applied.revision {
+        // A refusal too names the revision that it is based on, and an older state can contradict it.
+        if state.revision() < applied.revision {
             return Err(Failure::not_applied_yet(applied.revision, &state));
         }
         let outcome = self.visible_outcome(&attempt, applied.outcome, applied.repeated, &state)?;

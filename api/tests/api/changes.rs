@@ -562,6 +562,8 @@ async fn outcome_is_unknown_until_the_node_has_applied_it() {
         world.patch(&path, &json!({ "name": "Cork" })),
         world.post("/api/v1/sites", &json!({ "name": "Lyon", "expected_latency_ms": 5 })),
         world.delete(&path),
+        // The ledger refuses this one, but the site exists at the only revision that the node can name.
+        world.patch(&path, &json!({ "name": "Galway" })),
     ] {
         let answer = request.send().await;
         answer.refuses(504, "outcome_unknown");
