@@ -11,6 +11,7 @@ pub const OF_LAPTOP: &str = "GET /api/v1/archives?filter=device%3D5&limit=1000";
 pub const SHELF: &str = "GET /api/v1/store-points?filter=name%3Dshelf&limit=10";
 pub const VAULT: &str = "GET /api/v1/destinations?filter=name%3Dvault&limit=10";
 const INTEGRITY: &str = "GET /api/v1/archives/7/integrity";
+const FAILBACK: &str = "GET /api/v1/archives/7/failback";
 const PLAN: &str = "GET /api/v1/destinations/3/balance";
 const ACTIVE_MOVES: &str = "GET /api/v1/moves?filter=active%3Dtrue&limit=1000";
 
@@ -78,7 +79,9 @@ async fn archive_is_named_by_guid_id_or_device() {
     for reference in [GUID, "7"] {
         let harness = Harness::start().await.expect(&format!("GET /api/v1/archives/{reference}"), 200, archive());
         let harness = harness.expect(INTEGRITY, 200, json!({ "verified_at": "2027-01-02T03:04:05Z" }));
+        let harness = harness.expect(FAILBACK, 200, json!({ "successor": 8, "running": false }));
         let result = harness.run(&format!("archive show {reference}")).await;
+        assert!(result.out.contains("failback     needed: the backups since the promotion are in archive 8\n"), "{result:?}");
         assert!(result.out.contains("home         ark / shelf\n"), "{result:?}");
         assert!(result.out.contains("verified     2027-01-02T03:04:05Z\n"), "{result:?}");
     }
@@ -86,6 +89,7 @@ async fn archive_is_named_by_guid_id_or_device() {
     let harness = Harness::start().await.expect(LAPTOP, 200, laptop()).expect(OF_LAPTOP, 200, page(vec![lost, archive()]));
     // As from a node of an older release.
     let harness = harness.expect_problem(INTEGRITY, problem(404, "not_found"));
+    let harness = harness.expect_problem(FAILBACK, problem(404, "not_found"));
     assert!(harness.run("archive show laptop").await.out.starts_with("id           7\n"));
 
     // No request looks for a device with this ID.
@@ -101,8 +105,9 @@ async fn device_with_several_archives_needs_a_destination() {
     assert!(result.code == 2 && result.err.contains("in destination “cloud”, active\n"), "{result:?}");
     assert!(result.err.contains("hint: Select one of them with --destination"), "{result:?}");
     let harness = start().await.expect(VAULT, 200, page(vec![destination()])).expect(INTEGRITY, 200, json!({}));
+    let harness = harness.expect(FAILBACK, 200, json!({ "running": false }));
     let result = harness.run("archive show laptop --destination vault").await;
-    assert!(result.out.starts_with("id           7\n"), "{result:?}");
+    assert!(result.out.starts_with("id           7\n") && !result.out.contains("failback"), "{result:?}");
 }
 
 #[tokio::test]

@@ -89,10 +89,12 @@ async fn mirroring_ends_together_with_another_change() {
 async fn device_names_a_mirror_only_in_its_destination() {
     let start = async || Harness::start().await.expect(LAPTOP, 200, laptop()).expect(OF_LAPTOP, 200, page(vec![archive()]));
     let harness = start().await.expect("GET /api/v1/archives/7/integrity", 200, json!({}));
+    let harness = harness.expect("GET /api/v1/archives/7/failback", 200, json!({ "running": false }));
     assert!(harness.run("archive show laptop").await.out.starts_with("id           7\n"));
     let harness = start().await.expect(OFFSITE, 200, offsite()).expect(LAPTOP, 200, laptop());
     let harness = harness.expect(MIRRORS_OF_LAPTOP, 200, page(vec![mirror()]));
     let harness = harness.expect("GET /api/v1/archives/8/integrity", 200, json!({}));
+    let harness = harness.expect("GET /api/v1/archives/8/failback", 200, json!({ "running": false }));
     let result = harness.run("archive show laptop --destination offsite").await;
     assert!(result.out.starts_with("id           8\n") && result.out.contains("mirror       of archive 7\n"), "{result:?}");
 
