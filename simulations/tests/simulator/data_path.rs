@@ -112,6 +112,13 @@ fn trash_repairs_unnoticed_damage_before_it_expires() {
 }
 
 #[test]
+fn expired_file_on_an_older_disk_of_the_mirror_protects_no_later_upload() {
+    let until_the_expiry = [PUT, DELETE, Step::Sync, Step::ExpireTrash { until: 2 }, Step::SaveDisk(Side::Mirror), Step::Sync];
+    let afterwards = [PUT, Step::RevertDisk, Step::Damage(Side::Home, Object::Index, Harm::FlipContents), Step::Move];
+    check("expired file", History::of(until_the_expiry.into_iter().chain(afterwards)));
+}
+
+#[test]
 fn read_error_does_not_hide_an_older_disk() {
     check_each_fault("older disk", &History::of([Step::SaveDisk(Side::Home), PUT, Step::RevertDisk]), 2..3);
 }

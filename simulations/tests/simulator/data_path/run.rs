@@ -457,7 +457,15 @@ impl Run {
 
     fn damage(&mut self, side: Side, object: Object, harm: Harm) {
         if self.fleet.machine(side).damage(self.fleet.copy(side), object, harm) {
-            self.risks.harm(side, object.into(), self.fleet.intact_objects(side.other()));
+            self.risks.harm(side, object.into(), self.protected_by(side.other()));
+        }
+    }
+
+    /// An older disk can bring back a file that has expired. The mirror removes it again, unless it knows of a later upload.
+    fn protected_by(&self, side: Side) -> Objects {
+        match side {
+            Side::Home => self.fleet.intact_objects(side),
+            Side::Mirror => self.fleet.intact_objects(side) & self.mirror.model.needed(),
         }
     }
 
@@ -475,7 +483,7 @@ impl Run {
         self.fleet.machine(side).revert_store_point(snapshot);
         self.restart().await?;
         self.risks.has_older_disk = true;
-        self.risks.harm(side, harmed | (before - self.fleet.intact_objects(side)), self.fleet.intact_objects(side.other()));
+        self.risks.harm(side, harmed | (before - self.fleet.intact_objects(side)), self.protected_by(side.other()));
         Ok(())
     }
 }
