@@ -98,6 +98,18 @@ pub trait FaultContext {
     fn both_inventories_ever_failed(&self, _process: &str, _path: &str) -> bool {
         false
     }
+
+    /// How wrong the times are that storage servers record, at the most.
+    fn clock_errors(&self) -> ClockErrors {
+        ClockErrors::default()
+    }
+}
+
+/// By how much a recorded time can differ from the correct one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ClockErrors {
+    pub(crate) ahead_ms: u64,
+    pub(crate) behind_ms: u64,
 }
 
 /// The API clients whose observations are checked.
@@ -187,7 +199,7 @@ impl Invariants {
             // A pass soon ends what is wrong in a mirror.
             mirrors::check_validity(self.journals.state(), fleet, backups)?;
             if reads_disks {
-                self.check_disks(fleet, backups)?;
+                self.check_disks(fleet, backups, fault_context.clock_errors())?;
             }
             // Merges delete leftovers without a delay, and are exempt from quotas.
             if !backups.has_emergencies {
@@ -204,7 +216,7 @@ impl Invariants {
 
     /// A leader can stop before its newest records are compared. A server may have carried them out, so the disks are then judged
     /// at the next check that has those records.
-    fn check_disks(&mut self, fleet: &Fleet, backups: &Backups) -> Result<(), InvariantViolation> {
+    fn check_disks(&mut self, fleet: &Fleet, backups: &Backups, errors: ClockErrors) -> Result<(), InvariantViolation> {
         let state = self.journals.state();
         let is_ahead = |server| {
             let position = fleet.stored_projection(server).ok().flatten().map(|saved| saved.position);
@@ -215,7 +227,7 @@ impl Invariants {
         }
         self.mirrored_objects.check_new(state, fleet, backups)?;
         archives::check_new(state, fleet, backups)?;
-        repositories::check_new(state, fleet, &backups.repositories)
+        repositories::check_new(state, fleet, &backups.repositories, errors)
     }
 
     /// Checks that the leader stays while nothing disturbs it, and is replaced in time otherwise.

@@ -1,9 +1,9 @@
 //! Decides which observations the injected faults explain, so that they are not failures of the fleet.
 
-use crate::checks::invariants::FaultContext;
+use crate::checks::invariants::{ClockErrors, FaultContext};
 use crate::faults::call_faults::CallFaultEffect;
 use crate::faults::fault_log::FaultLog;
-use crate::plan::{FaultKind, Plan, Role};
+use crate::plan::{FaultKind, HostPlan, Plan, Role};
 use crate::simulation::Simulation;
 
 /// Longer than any run.
@@ -15,6 +15,12 @@ const STOPS_AGAIN_MS: u64 = 5_000;
 /// The number of sequential calls for a heartbeat: from the server to a node, from there to the leader, and from the leader to a
 /// majority.
 const CALLS_OF_A_HEARTBEAT: u64 = 3;
+/// A repository records a change one millisecond after the last one, if its clock shows no later time.
+const TIME_STEPS_MS: u64 = 100;
+/// No restic client works for longer, so the lasting drift of a clock counts for this time.
+const WORKLOAD_MAX_MS: u64 = 1_000_000;
+/// The ledger has a home move its times back if they are further ahead of its own.
+const CORRECTED_FROM_MS: u64 = 60_000;
 
 /// The faults of a simulation so far.
 pub struct InjectedFaults<'w> {
@@ -54,6 +60,27 @@ impl<'w> InjectedFaults<'w> {
             2 => leaves(),
             _ => false,
         }
+    }
+
+    /// The largest errors that the clocks of these machines can have in the plan.
+    fn errors_of_clocks<'h>(&self, hosts: impl Iterator<Item = &'h HostPlan>) -> ClockErrors {
+        let drift_ms = |ppm: i32, for_ms: u64| i64::from(ppm) * for_ms.cast_signed() / 1_000_000;
+        let mut errors = ClockErrors::default();
+        for planned in hosts {
+            let mut steps = vec![planned.clock_offset_ms, drift_ms(planned.clock_drift_ppm, WORKLOAD_MAX_MS)];
+            for fault in &self.plan.faults {
+                match &fault.kind {
+                    FaultKind::ClockJump { host, by_ms } if *host == planned.name => steps.push(*by_ms),
+                    FaultKind::ClockDrift { host, ppm } if *host == planned.name => steps.push(drift_ms(*ppm, fault.for_ms)),
+                    _ => {}
+                }
+            }
+            let ahead_ms: i64 = steps.iter().filter(|step| **step > 0).sum();
+            let behind_ms: i64 = steps.iter().filter(|step| **step < 0).sum();
+            errors.ahead_ms = errors.ahead_ms.max(ahead_ms.unsigned_abs());
+            errors.behind_ms = errors.behind_ms.max(behind_ms.unsigned_abs());
+        }
+        errors
     }
 
     /// Reports whether such calls can keep heartbeats from the leader for a whole detection window. Repeated calls arrive in
@@ -152,6 +179,15 @@ impl FaultContext for InjectedFaults<'_> {
         let occurred = |fault: FaultKind| self.fault_log.occurred(EVER_MS, |kind| *kind == fault);
         let was_full = |path: &str| occurred(FaultKind::FullDisk { host: self.host_of(process).into(), path: path.into() });
         was_full(path) && (was_full(SYSTEM_DISK) || occurred(FaultKind::LostServer { process: process.into() }))
+    }
+
+    fn clock_errors(&self) -> ClockErrors {
+        let of_servers = self.errors_of_clocks(self.plan.processes(Role::StorageServer).map(|(host, _)| host));
+        let of_nodes = self.errors_of_clocks(self.plan.processes(Role::Authority).map(|(host, _)| host));
+        let ahead_ms = of_servers.ahead_ms + TIME_STEPS_MS;
+        let ahead_of_ledger_ms = ahead_ms + of_nodes.behind_ms;
+        let correction_ms = if ahead_of_ledger_ms > CORRECTED_FROM_MS { ahead_of_ledger_ms } else { 0 };
+        ClockErrors { ahead_ms, behind_ms: of_servers.behind_ms + correction_ms + TIME_STEPS_MS }
     }
 }
 

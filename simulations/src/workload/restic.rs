@@ -6,6 +6,7 @@ mod acknowledged;
 mod backend;
 mod credential;
 mod operator;
+mod timeline;
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -2,31 +2,35 @@
 //! forgets it or a rollback returns to a time before it. A rollback brings back the snapshots of its time.
 //! `repositories-consistent`: the clients see complete listings and the bytes that were put, and never hold conflicting locks.
 //!
-//! The disks are read without the production code.
+//! The disks are read without the production code. Which snapshots they must have follows from the times of the clients alone.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 
-use bursar_domain::{State, Timestamp, mirror};
+use bursar_domain::{State, mirror};
 use bursar_protocol::{ObjectKey, ObjectKind};
 use bytes::Bytes;
 
 use super::archives::{OBJECT_PREFIX, directory_of, directory_of_copy};
 use super::copies::files_of_copy;
-use super::{InvariantViolation, broken};
+use super::{ClockErrors, InvariantViolation, broken};
 use crate::system::fleet::Fleet;
-use crate::workload::restic::{Repository, Snapshot};
+use crate::workload::restic::Repository;
 
 const INTACT: &str = "snapshots-intact";
 const CONSISTENT: &str = "repositories-consistent";
 
-pub(super) fn check_new(state: &State, fleet: &Fleet, repositories: &[Repository]) -> Result<(), InvariantViolation> {
+pub(super) fn check_new(
+    state: &State,
+    fleet: &Fleet,
+    repositories: &[Repository],
+    errors: ClockErrors,
+) -> Result<(), InvariantViolation> {
     for repository in repositories {
         let Some(archive) = state.archives().get(repository.archive) else { continue };
         let mut files = Files::default();
         files.add(repository, files_of_copy(fleet, archive.home.server, &directory_of_copy(state, archive.home)));
         // The journal that is compared here can lag behind a move, and a drain leaves unreadable objects in its source.
-        if files.check(repository).is_err() {
+        if files.check(repository, errors).is_err() {
             for store_point in state.store_points().iter() {
                 let (disks, directory) = (fleet.disks_of(store_point.server), directory_of(store_point));
                 let copies = disks.durable_entries(&directory).unwrap_or_default().into_keys();
@@ -38,7 +42,7 @@ pub(super) fn check_new(state: &State, fleet: &Fleet, repositories: &[Repository
                     }
                 }
             }
-            files.check(repository).map_err(|detail| broken(INTACT, format!("in {}, {detail}", archive.id)))?;
+            files.check(repository, errors).map_err(|detail| broken(INTACT, format!("in {}, {detail}", archive.id)))?;
         }
         if let Some(detail) = &repository.violation {
             return Err(broken(CONSISTENT, format!("in {}, {detail}", archive.id)));
@@ -51,7 +55,6 @@ pub(super) fn check_new(state: &State, fleet: &Fleet, repositories: &[Repository
 #[derive(Clone, Copy)]
 pub(crate) struct StoredFile {
     pub key: ObjectKey,
-    arrived: u64,
     pub(super) deleted: Option<u64>,
 }
 
@@ -61,9 +64,9 @@ impl StoredFile {
     }
 
     pub(super) fn of_object(name: &str) -> Option<Self> {
-        let [kind, id, arrived, ref deleted @ ..] = name.split('.').collect::<Vec<_>>()[..] else { return None };
+        let [kind, id, _arrived, ref deleted @ ..] = name.split('.').collect::<Vec<_>>()[..] else { return None };
         let deleted = deleted.first().map(|deleted| deleted.parse()).transpose().ok()?;
-        Some(Self { key: ObjectKey::parse(kind, id)?, arrived: arrived.parse().ok()?, deleted })
+        Some(Self { key: ObjectKey::parse(kind, id)?, deleted })
     }
 }
 
@@ -72,18 +75,12 @@ impl StoredFile {
 struct Files {
     /// The intact ones, without the trash.
     present: BTreeSet<ObjectKey>,
-    last_arrivals: BTreeMap<ObjectKey, Timestamp>,
-    /// With the times from the arrival to the deletion.
-    trash: Vec<(ObjectKey, Range<u64>)>,
 }
 
 impl Files {
     fn add(&mut self, repository: &Repository, directory: Option<BTreeMap<String, Option<Bytes>>>) {
         for (name, file) in directory.into_iter().flatten() {
-            let (Some(StoredFile { key, arrived, deleted }), Some(file)) = (StoredFile::parse(&name), file) else { continue };
-            let last = self.last_arrivals.entry(key).or_insert(Timestamp(0));
-            *last = Timestamp(arrived).max(*last);
-            self.trash.extend(deleted.map(|deleted| (key, arrived..deleted)));
+            let (Some(StoredFile { key, deleted }), Some(file)) = (StoredFile::parse(&name), file) else { continue };
             self.present.extend((deleted.is_none() && repository.is_intact(&key, &file)).then_some(key));
         }
     }
@@ -95,18 +92,10 @@ impl Files {
         self.present.extend(intact.filter(|key| repository.is_scattered || repository.damaged.contains(key)));
     }
 
-    fn check(&self, repository: &Repository) -> Result<(), String> {
+    fn check(&self, repository: &Repository, errors: ClockErrors) -> Result<(), String> {
         let indexes = self.present.iter().filter(|key| key.kind == ObjectKind::Index);
         let indexed: BTreeSet<_> = indexes.flat_map(|index| &repository.objects[index].packs).collect();
-        for (key, Snapshot { era, forgotten }) in &repository.snapshots {
-            let is_rolled_back = |to: &Timestamp| self.last_arrivals.get(key).is_none_or(|arrived| arrived > to);
-            let was_there = |to: &Timestamp| self.trash.iter().any(|(other, period)| other == key && period.contains(&to.0));
-            let is_brought_back = !repository.is_rolling_back()
-                && *forgotten != Some(repository.rollbacks.len())
-                && repository.rollbacks.last().is_some_and(was_there);
-            if !is_brought_back && (forgotten.is_some() || repository.rollbacks[*era..].iter().any(is_rolled_back)) {
-                continue;
-            }
+        for key in repository.expected_snapshots(errors) {
             let packs = &repository.objects[key].packs;
             if let Some(lost) = [key].into_iter().chain(packs).find(|needed| !self.present.contains(needed)) {
                 return Err(format!("{key} was acknowledged, but {lost} is not durable"));

@@ -9,6 +9,8 @@ use bursar_protocol::{ObjectKey, ObjectKind};
 use bytes::Bytes;
 
 use super::Credential;
+use super::timeline::{RollbackOutcome, Timeline};
+use crate::checks::invariants::ClockErrors;
 use crate::workload::{DESTINATION, OFFSITE};
 
 #[derive(Debug)]
@@ -35,6 +37,7 @@ pub struct Repository {
     pub(crate) damaged: BTreeSet<ObjectKey>,
     /// The snapshots that were ever acknowledged, unless an operator has accepted their loss.
     pub snapshots: BTreeMap<ObjectKey, Snapshot>,
+    timeline: Timeline,
     /// Those of the running commands.
     locks: BTreeMap<ObjectKey, Lock>,
     /// From a loss of history until all copies are merged, the home may lack objects.
@@ -67,7 +70,7 @@ struct Lock {
 }
 
 impl Repository {
-    pub(super) const fn new(archive: ArchiveId, device: u64, credential: Credential) -> Self {
+    pub(super) fn new(archive: ArchiveId, device: u64, credential: Credential) -> Self {
         Self {
             archive,
             device,
@@ -82,6 +85,7 @@ impl Repository {
             deleted: BTreeSet::new(),
             damaged: BTreeSet::new(),
             snapshots: BTreeMap::new(),
+            timeline: Timeline::default(),
             locks: BTreeMap::new(),
             is_scattered: false,
             violation: None,
@@ -116,6 +120,16 @@ impl Repository {
         self.snapshots.iter().filter(move |(_, snapshot)| is_lasting(snapshot)).map(|(key, _)| *key)
     }
 
+    /// The snapshots that have outlasted all rollbacks, and those that the last one must have brought back.
+    pub(crate) fn expected_snapshots(&self, errors: ClockErrors) -> impl Iterator<Item = &ObjectKey> {
+        let is_expected = move |key, snapshot: &Snapshot| {
+            let is_forgotten_again = snapshot.forgotten == Some(self.rollbacks.len());
+            self.timeline.has_stayed(key, snapshot.era, errors)
+                || (self.timeline.is_brought_back(key, snapshot.era, errors) && !is_forgotten_again)
+        };
+        self.snapshots.iter().filter(move |(key, snapshot)| is_expected(*key, snapshot)).map(|(key, _)| key)
+    }
+
     /// An operator accepts the loss of all other objects.
     pub(crate) fn keep_only(&mut self, kept: &BTreeSet<ObjectKey>) {
         self.stored.retain(|key| kept.contains(key));
@@ -130,14 +144,27 @@ impl Repository {
         Some(pack)
     }
 
-    pub(super) fn begin_rollback(&mut self, to: Timestamp) {
+    pub(super) fn begin_rollback(&mut self, to: Timestamp, now: Timestamp) {
         self.credential = None;
         self.rollbacks.push(to);
+        self.timeline.begin_rollback(to, now);
         self.stored.clear();
         self.deleted.clear();
     }
 
-    pub(super) fn acknowledge(&mut self, key: ObjectKey, era: usize) {
+    pub(super) fn note_refused_rollback(&mut self, era: usize) {
+        self.rollbacks[era] = Timestamp(u64::MAX);
+        self.timeline.end_rollback(era, RollbackOutcome::Refused);
+    }
+
+    /// The authority issues a credential only after the home has carried the rollback out.
+    pub(super) fn note_accepted_rollback(&mut self, era: usize) {
+        if self.credential.is_some() {
+            self.timeline.end_rollback(era, RollbackOutcome::Complete);
+        }
+    }
+
+    pub(super) fn acknowledge(&mut self, key: ObjectKey, era: usize, now: Timestamp) {
         self.acknowledged.insert(key);
         self.deleted.remove(&key);
         if era == self.rollbacks.len() {
@@ -145,6 +172,7 @@ impl Repository {
         }
         if key.kind == ObjectKind::Snapshots {
             self.snapshots.insert(key, Snapshot { era, forgotten: None });
+            self.timeline.acknowledge(key, now);
         }
     }
 
@@ -154,11 +182,12 @@ impl Repository {
         counted.map(|key| self.objects[key].contents.len() as u64).sum()
     }
 
-    pub(super) fn begin_deletion(&mut self, key: ObjectKey) {
+    pub(super) fn begin_deletion(&mut self, key: ObjectKey, now: Timestamp) {
         self.stored.remove(&key);
         self.deleted.insert(key);
         if let Some(snapshot) = self.snapshots.get_mut(&key) {
             snapshot.forgotten = Some(self.rollbacks.len());
+            self.timeline.forget(key, now);
         }
     }
 

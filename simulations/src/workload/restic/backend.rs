@@ -92,7 +92,7 @@ impl<'w> Backend<'w> {
         let contents = self.model(|model| model.objects[&key].contents.clone());
         let before = self.model(|model| model.stored.clone());
         self.retry(Method::POST, &key.to_string(), contents).await?;
-        self.model(|model| model.acknowledge(key, self.era));
+        self.model(|model| model.acknowledge(key, self.era, self.clients.now()));
         if key.kind == ObjectKind::Snapshots {
             self.check_quota(key, &before);
         }
@@ -109,7 +109,7 @@ impl<'w> Backend<'w> {
     }
 
     pub async fn delete(&mut self, key: ObjectKey) -> Attempt {
-        self.model(|model| model.begin_deletion(key));
+        self.model(|model| model.begin_deletion(key, self.clients.now()));
         self.retry(Method::DELETE, &key.to_string(), Bytes::new()).await?;
         Ok(())
     }

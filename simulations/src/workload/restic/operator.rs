@@ -143,7 +143,7 @@ impl Worker {
         let (archive, era) = {
             let mut backups = self.shared.backups();
             let repository = backups.repositories.get_mut(number).ok_or(OperationOutcome::Skipped)?;
-            repository.begin_rollback(to);
+            repository.begin_rollback(to, self.clients.now());
             (repository.archive, repository.rollbacks.len() - 1)
         };
         // A rollback that took effect after the new credential would take its backups away, so its outcome must be known.
@@ -155,10 +155,14 @@ impl Worker {
             let is_early = may_have_delayed_attempt && response.as_ref().is_err_and(is_ahead_of_the_ledger);
             outcome = response.map_or_else(OperationOutcome::of, |_| OperationOutcome::Done);
             if !is_early && !matches!(outcome, OperationOutcome::Unknown(_)) {
-                if !matches!(outcome, OperationOutcome::Done) {
-                    self.shared.backups().repositories[number].rollbacks[era] = Timestamp(u64::MAX);
+                let is_accepted = matches!(outcome, OperationOutcome::Done);
+                if !is_accepted {
+                    self.shared.backups().repositories[number].note_refused_rollback(era);
                 }
                 self.replace_credential(number, None).await;
+                if is_accepted {
+                    self.shared.backups().repositories[number].note_accepted_rollback(era);
+                }
                 break;
             }
             sleep(RETRY_DELAY).await;
