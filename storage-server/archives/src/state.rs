@@ -515,6 +515,8 @@ mod tests {
         for number in 0..=OBJECTS_MAX + forgotten {
             state.apply(&Change::Removal(key(number), number));
         }
+        // A whole offer has its history after its removals.
+        state.apply(&Change::History(Fact::Reset));
         assert_eq!(state.history().and_then(|history| history.forgotten_until), Some(forgotten - 1));
         let removals = state.removals.expect("the format has them");
         assert_eq!(removals.len() as u64, OBJECTS_MAX + 1);

@@ -54,7 +54,7 @@ pub(crate) struct Rollback {
 
 #[derive(Clone, Copy)]
 pub(crate) enum Fact {
-    /// The following facts replace all earlier ones.
+    /// The following facts replace all earlier ones, except [`Self::Forgotten`].
     Reset,
     Run {
         id: u64,
@@ -229,7 +229,8 @@ impl History {
 
     pub(super) fn apply(&mut self, fact: Fact) {
         match fact {
-            Fact::Reset => *self = Self::default(),
+            // The removals outlast it, and so does what they lack.
+            Fact::Reset => *self = Self { forgotten_until: self.forgotten_until, ..Self::default() },
             Fact::Run { id, last } => self.extend_run(id, last),
             Fact::Rollback(rollback) => {
                 self.rollbacks.insert(rollback);

@@ -30,7 +30,7 @@ use crate::{
     layout::{DAMAGED, SEAL, object_names, sync_copy},
     object::read_entry,
     shards::{Sections, sync_shards},
-    state::{Change, Entry, Periods, State, Stored, lost_records},
+    state::{Change, Entry, Periods, State, Stored, lost_records, removal},
 };
 
 /// What is known of a copy apart from its inventory.
@@ -92,14 +92,16 @@ impl LockedCopy<'_> {
         }
 
         let mut changes = entries_from_headers(folder, state, &unknown, has_gaps)?;
+        changes.retain(|change| !matches!(change, Change::Put(name, found) if forgotten.get(name) == Some(found)));
         // Otherwise the journal may have lost the record of a later put.
         if are_complete {
             let is_deleted = |change: &mut Change| matches!(change, Change::Put(name, found) if state.is_deleted(name, *found));
             remove_deleted_files(folder, changes.extract_if(.., is_deleted).filter_map(|change| change.object().cloned()));
         }
-        changes.retain(|change| !matches!(change, Change::Put(name, found) if forgotten.get(name) == Some(found)));
-        if set_deleted_files_aside(folder, &forgotten).is_err() {
-            // Only the older journal shows which files these are, so it must stay for the next audit.
+        if let Err(error) = set_deleted_files_aside(folder, &forgotten) {
+            warn!(copy = %self.id, %error, "cannot rename the files of objects that their device has deleted long ago");
+            changes.extend(missing_removals(state, &forgotten));
+            // Only the older journal shows that these files are to be kept as lost, so it stays for the next audit.
             inventories = Inventories::of(self.store, self.id, None);
         }
         let is_removed = |name: &&ObjectName| state.is_spare(name) || self.writer.unrecorded_deletions.contains(name);
@@ -227,6 +229,12 @@ fn entries_from_headers(folder: &dyn Folder, state: &State, names: &[ObjectName]
         changes.push(state.change_of(name.clone(), found, periods));
     }
     Ok(changes)
+}
+
+/// What hides the files of deleted objects from clients while they cannot be renamed.
+fn missing_removals(state: &State, deleted: &BTreeMap<ObjectName, Entry>) -> impl Iterator<Item = Change> {
+    let unnamed = deleted.iter().filter(|(name, entry)| !state.has_removed(name, **entry));
+    unnamed.filter_map(|(name, entry)| Some(Change::Removal(removal(name, entry.hash?), state.head().number())))
 }
 
 /// Whether a finding changes what clients see. During a sync, the position of the peer covers it.

@@ -113,13 +113,35 @@ pub(super) fn set_deleted_files_aside(folder: &dyn Folder, deleted: &BTreeMap<Ob
     if deleted.is_empty() {
         return Ok(());
     }
+    let mut renamed = Vec::new();
+    let mut outcome = Ok(());
     for (name, entry) in deleted {
-        if read_entry(folder, name)? == Some(*entry) {
-            folder.rename(&file_name(OBJECT, name), &file_name(LOST, name))?;
+        match set_file_aside(folder, name, *entry) {
+            Ok(true) => renamed.push(name),
+            Ok(false) => {}
+            Err(error) => outcome = Err(error),
         }
     }
-    info!(objects = deleted.len(), "renamed the files of objects that their device has deleted long ago to lost.NAME");
-    sync_copy(folder)
+    if let Err(error) = sync_copy(folder) {
+        // A later sync could succeed without these renames, so the next audit must repeat them.
+        for name in renamed {
+            drop(folder.rename_new(&file_name(LOST, name), &file_name(OBJECT, name)));
+        }
+        return Err(error);
+    }
+    if !renamed.is_empty() {
+        info!(files = renamed.len(), "renamed the files of objects that their device has deleted long ago to lost.NAME");
+    }
+    outcome
+}
+
+/// Returns `false` if no file has this entry.
+fn set_file_aside(folder: &dyn Folder, name: &ObjectName, entry: Entry) -> io::Result<bool> {
+    if read_entry(folder, name)? != Some(entry) {
+        return Ok(false);
+    }
+    folder.rename(&file_name(OBJECT, name), &file_name(LOST, name))?;
+    Ok(true)
 }
 
 impl LockedCopy<'_> {

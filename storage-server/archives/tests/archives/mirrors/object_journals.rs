@@ -292,6 +292,56 @@ async fn forgotten_deletions_stay_in_force_on_older_disks() {
     }
 }
 
+/// The disk of the home returns with the objects `first` and `second`, whose deletions the journal has forgotten.
+async fn with_files_of_forgotten_deletions() -> Server {
+    let mut home = with_journals(&["first", "kept", "second"]).await.source;
+    let older = home.disk.snapshot();
+    skip_a_million_changes(&mut home, &[("kept", 10)]);
+    home.disk.roll_back(&older);
+    home
+}
+
+#[tokio::test(start_paused = true)]
+async fn failed_sync_undoes_the_renames_of_deleted_objects() {
+    let mut home = with_files_of_forgotten_deletions().await;
+    let files = |home: &Server| home.disk.names(&HOME.copy.to_string());
+
+    home.disk.faults.set(Fault::DirectorySyncsFail);
+    home.restart();
+    assert_eq!(listed(&home).await, ["kept"]);
+    assert_eq!(files(&home), ["journal.objects", "object.first", "object.kept", "object.second"]);
+
+    home.disk.faults.set(Fault::None);
+    home.restart();
+    assert_eq!(listed(&home).await, ["kept"]);
+    assert_eq!(files(&home), ["journal.objects", "lost.first", "lost.second", "object.kept"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn deleted_object_that_cannot_be_renamed_blocks_no_other() {
+    let mut home = with_files_of_forgotten_deletions().await;
+    fs::create_dir(home.disk.path(&format!("{}/lost.first", HOME.copy))).unwrap();
+
+    for _ in 0..2 {
+        home.restart();
+        assert_eq!(listed(&home).await, ["kept"]);
+    }
+
+    let files = home.disk.names(&HOME.copy.to_string());
+    assert_eq!(files, ["journal.objects", "lost.first", "lost.second", "object.first", "object.kept"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn read_only_disk_serves_no_forgotten_deletion() {
+    let mut home = with_files_of_forgotten_deletions().await;
+
+    home.disk.faults.set(Fault::WritesFail(EROFS));
+    home.restart();
+
+    assert_eq!(listed(&home).await, ["kept"]);
+    assert_eq!(code(home.get("first", ByteRange::ALL).await), Code::ObjectNotFound);
+}
+
 #[tokio::test(start_paused = true)]
 async fn older_home_takes_the_deletions_from_its_mirror() {
     let mut sites = with_journals(&["deleted", "kept"]).await;
