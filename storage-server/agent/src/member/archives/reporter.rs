@@ -68,6 +68,7 @@ pub(in crate::member) struct Reports {
     /// At most a few for each copy on the disks and for each task.
     unsent: Mutex<BTreeMap<Subject, Report>>,
     queued: Notify,
+    batch_taken: Notify,
     queries: mpsc::Sender<Query>,
 }
 
@@ -131,7 +132,8 @@ impl Subject {
 impl Reports {
     pub(in crate::member) fn new() -> (Arc<Self>, Queries) {
         let (queries, receiver) = mpsc::channel(1);
-        (Arc::new(Self { unsent: Mutex::default(), queued: Notify::new(), queries }), Queries { receiver, was_last_turn: false })
+        let reports = Self { unsent: Mutex::default(), queued: Notify::new(), batch_taken: Notify::new(), queries };
+        (Arc::new(reports), Queries { receiver, was_last_turn: false })
     }
 
     /// Replaces an unsent report of the same subject. Summaries of access and of repairs are added up instead.
@@ -179,6 +181,17 @@ impl Reports {
         }
         unsent.insert(subject, report);
         self.queued.notify_one();
+    }
+
+    /// Waits until no report of a subject is queued. The ledger gets it before any report that is queued afterwards.
+    pub(super) async fn until_sent(&self, subject: Subject) {
+        loop {
+            let batch_taken = self.batch_taken.notified();
+            if !self.unsent().contains_key(&subject) {
+                return;
+            }
+            batch_taken.await;
+        }
     }
 
     pub(super) async fn list(&self, store_point: StorePointId, after: Option<ArchiveId>) -> Result<ArchivePage, String> {
@@ -256,6 +269,7 @@ impl Reports {
             room = room.saturating_sub(weight(&report));
             batch.push(report);
         }
+        self.batch_taken.notify_waiters();
         batch
     }
 
@@ -367,5 +381,15 @@ mod tests {
             are_queries.push(matches!(queries.next_turn(&reports).await, Turn::Query(_)));
         }
         assert_eq!(are_queries, [true, false, true, false]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn report_is_sent_once_a_batch_has_it() {
+        let (reports, _queries) = Reports::new();
+        reports.queue(Report::DroppedStorePoints(Vec::new()));
+        let mut sent = std::pin::pin!(reports.until_sent(Subject::DroppedStorePoints));
+        assert!(tokio::time::timeout(ANSWER_TIMEOUT, &mut sent).await.is_err());
+        assert_eq!(reports.next_batch().await.len(), 1);
+        assert!(tokio::time::timeout(ANSWER_TIMEOUT, sent).await.is_ok());
     }
 }

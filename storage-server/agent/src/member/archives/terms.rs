@@ -12,7 +12,9 @@ use tracing::{info, warn};
 use super::{
     Archives,
     jobs::{Backoff, Job, JobError, repeat_report},
-    journals, usage,
+    journals,
+    reporter::Subject,
+    usage,
 };
 
 /// `may_delete` is whether the projection is confirmed. The task is started again when that changes.
@@ -110,8 +112,9 @@ async fn attempt(archives: &Archives, mut terms: Terms, may_delete: bool) -> Res
     let last_deletion = local.store.usage(&terms).await?.last_deletion.unwrap_or(terms.trash_horizon);
     let restore_points = local.store.restore_points(&terms).await?;
     if has_rollback {
-        // With the receipt, so that the operator's command shows the snapshots that have returned.
+        // Before the receipt, so that the operator's command shows the snapshots that have returned.
         usage::report(archives, &local.store, copy).await?;
+        archives.reports.until_sent(Subject::Usage(copy)).await;
     }
     local.store.note_usage(copy);
     let credentials = terms.credentials.iter().map(|credential| credential.id).collect();
