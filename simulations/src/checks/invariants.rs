@@ -43,7 +43,7 @@ mod votes;
 use std::collections::BTreeSet;
 use std::fmt;
 
-use bursar_domain::Revision;
+use bursar_domain::{Revision, Timestamp};
 
 use crate::simulation::Simulation;
 use crate::system::fleet::Fleet;
@@ -99,8 +99,8 @@ pub trait FaultContext {
         false
     }
 
-    /// How wrong the times are that storage servers record, at the most.
-    fn clock_errors(&self) -> ClockErrors {
+    /// The maximum errors of the times that storage servers have recorded up to this correct time.
+    fn clock_errors_until(&self, _time: Timestamp) -> ClockErrors {
         ClockErrors::default()
     }
 }
@@ -199,7 +199,7 @@ impl Invariants {
             // A pass soon ends what is wrong in a mirror.
             mirrors::check_validity(self.journals.state(), fleet, backups)?;
             if reads_disks {
-                self.check_disks(fleet, backups, fault_context.clock_errors())?;
+                self.check_disks(fleet, backups, fault_context)?;
             }
             // Merges delete leftovers without a delay, and are exempt from quotas.
             if !backups.has_emergencies {
@@ -216,7 +216,7 @@ impl Invariants {
 
     /// A leader can stop before its newest records are compared. A server may have carried them out, so the disks are then judged
     /// at the next check that has those records.
-    fn check_disks(&mut self, fleet: &Fleet, backups: &Backups, errors: ClockErrors) -> Result<(), InvariantViolation> {
+    fn check_disks(&mut self, fleet: &Fleet, backups: &Backups, faults: &dyn FaultContext) -> Result<(), InvariantViolation> {
         let state = self.journals.state();
         let is_ahead = |server| {
             let position = fleet.stored_projection(server).ok().flatten().map(|saved| saved.position);
@@ -227,7 +227,7 @@ impl Invariants {
         }
         self.mirrored_objects.check_new(state, fleet, backups)?;
         archives::check_new(state, fleet, backups)?;
-        repositories::check_new(state, fleet, &backups.repositories, errors)
+        repositories::check_new(state, fleet, &backups.repositories, faults)
     }
 
     /// Checks that the leader stays while nothing disturbs it, and is replaced in time otherwise.

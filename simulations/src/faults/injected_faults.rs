@@ -1,9 +1,12 @@
 //! Decides which observations the injected faults explain, so that they are not failures of the fleet.
 
+use bursar_domain::Timestamp;
+
 use crate::checks::invariants::{ClockErrors, FaultContext};
 use crate::faults::call_faults::CallFaultEffect;
 use crate::faults::fault_log::FaultLog;
-use crate::plan::{FaultKind, HostPlan, Plan, Role};
+use crate::plan::{FaultKind, Plan, Role};
+use crate::runtime::shim::EPOCH_SECONDS;
 use crate::simulation::Simulation;
 
 /// Longer than any run.
@@ -26,11 +29,14 @@ const CORRECTED_FROM_MS: u64 = 60_000;
 pub struct InjectedFaults<'w> {
     plan: &'w Plan,
     fault_log: &'w FaultLog,
+    plan_began: Timestamp,
 }
 
 impl<'w> InjectedFaults<'w> {
     pub fn of(simulation: &'w Simulation) -> Self {
-        Self { plan: &simulation.plan, fault_log: &simulation.fault_log }
+        let setup = simulation.started_at.elapsed().saturating_sub(simulation.elapsed());
+        let plan_began = Timestamp((EPOCH_SECONDS + setup.as_secs()) * 1_000);
+        Self { plan: &simulation.plan, fault_log: &simulation.fault_log, plan_began }
     }
 
     fn host_of(&self, process: &str) -> &str {
@@ -62,13 +68,13 @@ impl<'w> InjectedFaults<'w> {
         }
     }
 
-    /// The largest errors that the clocks of these machines can have in the plan.
-    fn errors_of_clocks<'h>(&self, hosts: impl Iterator<Item = &'h HostPlan>) -> ClockErrors {
+    /// The largest errors that the clocks of the machines with this role can have had up to a time. No fault begins earlier than planned.
+    fn errors_of_clocks(&self, role: Role, until: Timestamp) -> ClockErrors {
         let drift_ms = |ppm: i32, for_ms: u64| i64::from(ppm) * for_ms.cast_signed() / 1_000_000;
         let mut errors = ClockErrors::default();
-        for planned in hosts {
+        for (planned, _) in self.plan.processes(role) {
             let mut steps = vec![planned.clock_offset_ms, drift_ms(planned.clock_drift_ppm, WORKLOAD_MAX_MS)];
-            for fault in &self.plan.faults {
+            for fault in self.plan.faults.iter().filter(|fault| self.plan_began.plus_ms(fault.at_ms) <= until) {
                 match &fault.kind {
                     FaultKind::ClockJump { host, by_ms } if *host == planned.name => steps.push(*by_ms),
                     FaultKind::ClockDrift { host, ppm } if *host == planned.name => steps.push(drift_ms(*ppm, fault.for_ms)),
@@ -181,9 +187,9 @@ impl FaultContext for InjectedFaults<'_> {
         was_full(path) && (was_full(SYSTEM_DISK) || occurred(FaultKind::LostServer { process: process.into() }))
     }
 
-    fn clock_errors(&self) -> ClockErrors {
-        let of_servers = self.errors_of_clocks(self.plan.processes(Role::StorageServer).map(|(host, _)| host));
-        let of_nodes = self.errors_of_clocks(self.plan.processes(Role::Authority).map(|(host, _)| host));
+    fn clock_errors_until(&self, time: Timestamp) -> ClockErrors {
+        let of_servers = self.errors_of_clocks(Role::StorageServer, time);
+        let of_nodes = self.errors_of_clocks(Role::Authority, time);
         let ahead_ms = of_servers.ahead_ms + TIME_STEPS_MS;
         let ahead_of_ledger_ms = ahead_ms + of_nodes.behind_ms;
         let correction_ms = if ahead_of_ledger_ms > CORRECTED_FROM_MS { ahead_of_ledger_ms } else { 0 };
@@ -207,7 +213,7 @@ mod tests {
         let overrides = FleetOverrides { authority_nodes: Some(3), storage_servers: Some(20), tls: None };
         let (plan, fault_log) = (Plan::of_seed_as(7, overrides), FaultLog::default());
         let _active_fault = fault_log.begin(&kind);
-        check(&InjectedFaults { plan: &plan, fault_log: &fault_log })
+        check(&InjectedFaults { plan: &plan, fault_log: &fault_log, plan_began: Timestamp(0) })
     }
 
     fn is_silenced_by(kind: FaultKind) -> bool {

@@ -12,7 +12,7 @@ use bytes::Bytes;
 
 use super::archives::{OBJECT_PREFIX, directory_of, directory_of_copy};
 use super::copies::files_of_copy;
-use super::{ClockErrors, InvariantViolation, broken};
+use super::{FaultContext, InvariantViolation, broken};
 use crate::system::fleet::Fleet;
 use crate::workload::restic::Repository;
 
@@ -23,14 +23,14 @@ pub(super) fn check_new(
     state: &State,
     fleet: &Fleet,
     repositories: &[Repository],
-    errors: ClockErrors,
+    faults: &dyn FaultContext,
 ) -> Result<(), InvariantViolation> {
     for repository in repositories {
         let Some(archive) = state.archives().get(repository.archive) else { continue };
         let mut files = Files::default();
         files.add(repository, files_of_copy(fleet, archive.home.server, &directory_of_copy(state, archive.home)));
         // The journal that is compared here can lag behind a move, and a drain leaves unreadable objects in its source.
-        if files.check(repository, errors).is_err() {
+        if files.check(repository, faults).is_err() {
             for store_point in state.store_points().iter() {
                 let (disks, directory) = (fleet.disks_of(store_point.server), directory_of(store_point));
                 let copies = disks.durable_entries(&directory).unwrap_or_default().into_keys();
@@ -42,7 +42,7 @@ pub(super) fn check_new(
                     }
                 }
             }
-            files.check(repository, errors).map_err(|detail| broken(INTACT, format!("in {}, {detail}", archive.id)))?;
+            files.check(repository, faults).map_err(|detail| broken(INTACT, format!("in {}, {detail}", archive.id)))?;
         }
         if let Some(detail) = &repository.violation {
             return Err(broken(CONSISTENT, format!("in {}, {detail}", archive.id)));
@@ -92,10 +92,10 @@ impl Files {
         self.present.extend(intact.filter(|key| repository.is_scattered || repository.damaged.contains(key)));
     }
 
-    fn check(&self, repository: &Repository, errors: ClockErrors) -> Result<(), String> {
+    fn check(&self, repository: &Repository, faults: &dyn FaultContext) -> Result<(), String> {
         let indexes = self.present.iter().filter(|key| key.kind == ObjectKind::Index);
         let indexed: BTreeSet<_> = indexes.flat_map(|index| &repository.objects[index].packs).collect();
-        for key in repository.expected_snapshots(errors) {
+        for key in repository.expected_snapshots(faults) {
             let packs = &repository.objects[key].packs;
             if let Some(lost) = [key].into_iter().chain(packs).find(|needed| !self.present.contains(needed)) {
                 return Err(format!("{key} was acknowledged, but {lost} is not durable"));

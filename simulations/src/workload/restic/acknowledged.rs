@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use super::Credential;
 use super::timeline::{RollbackOutcome, Timeline};
-use crate::checks::invariants::ClockErrors;
+use crate::checks::invariants::FaultContext;
 use crate::workload::{DESTINATION, OFFSITE};
 
 #[derive(Debug)]
@@ -120,14 +120,9 @@ impl Repository {
         self.snapshots.iter().filter(move |(_, snapshot)| is_lasting(snapshot)).map(|(key, _)| *key)
     }
 
-    /// The snapshots that have outlasted all rollbacks, and those that the last one must have brought back.
-    pub(crate) fn expected_snapshots(&self, errors: ClockErrors) -> impl Iterator<Item = &ObjectKey> {
-        let is_expected = move |key, snapshot: &Snapshot| {
-            let is_forgotten_again = snapshot.forgotten == Some(self.rollbacks.len());
-            self.timeline.has_stayed(key, snapshot.era, errors)
-                || (self.timeline.is_brought_back(key, snapshot.era, errors) && !is_forgotten_again)
-        };
-        self.snapshots.iter().filter(move |(key, snapshot)| is_expected(*key, snapshot)).map(|(key, _)| key)
+    /// The snapshots that are certain to be visible, after all deletions and rollbacks.
+    pub(crate) fn expected_snapshots(&self, faults: &dyn FaultContext) -> impl Iterator<Item = &ObjectKey> {
+        self.snapshots.keys().filter(move |key| self.timeline.must_have(key, |time| faults.clock_errors_until(time)))
     }
 
     /// An operator accepts the loss of all other objects.
@@ -158,9 +153,9 @@ impl Repository {
     }
 
     /// The authority issues a credential only after the home has carried the rollback out.
-    pub(super) fn note_accepted_rollback(&mut self, era: usize) {
+    pub(super) fn note_accepted_rollback(&mut self, era: usize, now: Timestamp) {
         if self.credential.is_some() {
-            self.timeline.end_rollback(era, RollbackOutcome::Complete);
+            self.timeline.end_rollback(era, RollbackOutcome::CompleteAt(now));
         }
     }
 
@@ -172,7 +167,7 @@ impl Repository {
         }
         if key.kind == ObjectKind::Snapshots {
             self.snapshots.insert(key, Snapshot { era, forgotten: None });
-            self.timeline.acknowledge(key, now);
+            self.timeline.acknowledge(key, era, now);
         }
     }
 

@@ -161,7 +161,7 @@ impl Worker {
                 }
                 self.replace_credential(number, None).await;
                 if is_accepted {
-                    self.shared.backups().repositories[number].note_accepted_rollback(era);
+                    self.shared.backups().repositories[number].note_accepted_rollback(era, self.clients.now());
                 }
                 break;
             }

@@ -1,21 +1,32 @@
-//! When the clients of a repository have acted, by the correct clock, and which snapshots a rollback must therefore leave.
+//! When the clients of a repository have acted, by the correct clock, and which snapshots it must therefore have.
 //!
 //! A rollback goes by the times that the homes have recorded. The clients do not know these, but they know bounds: a change
 //! happens between its request and its response, and the faults say how wrong a clock can be.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use bursar_domain::Timestamp;
 use bursar_protocol::ObjectKey;
 
 use crate::checks::invariants::ClockErrors;
 
+const END_OF_TIME: Timestamp = Timestamp(u64::MAX);
+
 #[derive(Debug, Default)]
 pub(super) struct Timeline {
-    acknowledged: BTreeMap<ObjectKey, Timestamp>,
-    /// When a client first began to delete a snapshot.
-    forgotten: BTreeMap<ObjectKey, Timestamp>,
+    snapshots: BTreeMap<ObjectKey, Life>,
+    /// Each ends an era.
     rollbacks: Vec<Rollback>,
+}
+
+#[derive(Debug)]
+struct Life {
+    /// That of the command which has stored the snapshot.
+    era: usize,
+    acknowledged: Timestamp,
+    /// When a client began to delete it, by era.
+    forgotten: BTreeMap<usize, Timestamp>,
 }
 
 #[derive(Debug)]
@@ -25,21 +36,41 @@ struct Rollback {
     outcome: RollbackOutcome,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 pub(super) enum RollbackOutcome {
     Unknown,
     Refused,
-    Complete,
+    CompleteAt(Timestamp),
+}
+
+/// When a snapshot was certain to be visible. A period lasts from the latest time that a home can have recorded for its
+/// appearance, until the first request that can have ended it.
+struct Presence {
+    ended: Vec<Range<Timestamp>>,
+    since: Option<Timestamp>,
+}
+
+impl Presence {
+    fn end(&mut self, requested: Timestamp) {
+        self.ended.extend(self.since.take().map(|since| since..requested));
+    }
+
+    /// A home can have recorded the end of a period `behind_ms` earlier.
+    fn includes(&self, time: Timestamp, behind_ms: u64) -> bool {
+        self.since.is_some_and(|since| since <= time)
+            || self.ended.iter().any(|period| period.start <= time && time.plus_ms(behind_ms) < period.end)
+    }
 }
 
 impl Timeline {
-    pub(super) fn acknowledge(&mut self, snapshot: ObjectKey, now: Timestamp) {
-        self.acknowledged.insert(snapshot, now);
-        self.forgotten.remove(&snapshot);
+    pub(super) fn acknowledge(&mut self, snapshot: ObjectKey, era: usize, now: Timestamp) {
+        self.snapshots.insert(snapshot, Life { era, acknowledged: now, forgotten: BTreeMap::new() });
     }
 
     pub(super) fn forget(&mut self, snapshot: ObjectKey, now: Timestamp) {
-        self.forgotten.entry(snapshot).or_insert(now);
+        if let Some(life) = self.snapshots.get_mut(&snapshot) {
+            life.forgotten.entry(self.rollbacks.len()).or_insert(now);
+        }
     }
 
     pub(super) fn begin_rollback(&mut self, to: Timestamp, now: Timestamp) {
@@ -50,30 +81,28 @@ impl Timeline {
         self.rollbacks[era].outcome = outcome;
     }
 
-    /// Whether nothing can have taken a snapshot of this era away.
-    pub(super) fn has_stayed(&self, snapshot: &ObjectKey, era: usize, errors: ClockErrors) -> bool {
-        self.first_departure(snapshot, era, errors).is_none()
-    }
-
-    /// Whether the last rollback is complete, and the repository is certain to have had the snapshot at its time.
-    pub(super) fn is_brought_back(&self, snapshot: &ObjectKey, era: usize, errors: ClockErrors) -> bool {
-        let Some(last) = self.rollbacks[era..].last() else { return false };
-        let departure = self.first_departure(snapshot, era, errors);
-        last.outcome == RollbackOutcome::Complete
-            && self.latest_arrival(snapshot, errors) <= last.to
-            && departure.is_none_or(|departure| last.to.plus_ms(errors.behind_ms) < departure)
-    }
-
-    fn latest_arrival(&self, snapshot: &ObjectKey, errors: ClockErrors) -> Timestamp {
-        self.acknowledged[snapshot].plus_ms(errors.ahead_ms)
-    }
-
-    /// The first request that may have taken the snapshot away.
-    fn first_departure(&self, snapshot: &ObjectKey, era: usize, errors: ClockErrors) -> Option<Timestamp> {
-        let arrival = self.latest_arrival(snapshot, errors);
-        let may_hide = |rollback: &&Rollback| rollback.outcome != RollbackOutcome::Refused && rollback.to < arrival;
-        let rolled_back = self.rollbacks[era..].iter().find(may_hide).map(|rollback| rollback.requested);
-        rolled_back.into_iter().chain(self.forgotten.get(snapshot).copied()).min()
+    /// Whether an acknowledged snapshot is certain to be visible now.
+    pub(super) fn must_have(&self, snapshot: &ObjectKey, errors_until: impl Fn(Timestamp) -> ClockErrors) -> bool {
+        let life = &self.snapshots[snapshot];
+        let latest_record = |time: Timestamp| time.plus_ms(errors_until(time).ahead_ms);
+        let mut presence = Presence { ended: Vec::new(), since: Some(latest_record(life.acknowledged)) };
+        for era in life.era..=self.rollbacks.len() {
+            if let Some(forgotten) = life.forgotten.get(&era) {
+                presence.end(*forgotten);
+            }
+            let Some(rollback) = self.rollbacks.get(era) else { break };
+            let completed = match rollback.outcome {
+                RollbackOutcome::Refused => continue,
+                RollbackOutcome::Unknown => None,
+                RollbackOutcome::CompleteAt(time) => Some(time),
+            };
+            if !presence.includes(rollback.to, errors_until(completed.unwrap_or(END_OF_TIME)).behind_ms) {
+                presence.end(rollback.requested);
+            } else if presence.since.is_none() {
+                presence.since = completed.map(latest_record);
+            }
+        }
+        presence.since.is_some()
     }
 }
 
@@ -84,53 +113,64 @@ mod tests {
 
     use super::*;
 
-    const SNAPSHOT: ObjectKey = ObjectKey { kind: ObjectKind::Snapshots, id: Hash([1; 32]) };
+    const SNAPSHOT: ObjectKey = ObjectKey { kind: ObjectKind::Snapshots, id: Hash::ZERO };
     const CORRECT: ClockErrors = ClockErrors { ahead_ms: 0, behind_ms: 0 };
 
     fn with_snapshot_at(time: u64) -> Timeline {
         let mut timeline = Timeline::default();
-        timeline.acknowledge(SNAPSHOT, Timestamp(time));
+        timeline.acknowledge(SNAPSHOT, 0, Timestamp(time));
         timeline
     }
 
-    fn roll_back(timeline: &mut Timeline, to: u64, now: u64, outcome: RollbackOutcome) {
+    fn roll_back(timeline: &mut Timeline, to: u64, now: u64) {
         timeline.begin_rollback(Timestamp(to), Timestamp(now));
-        timeline.end_rollback(timeline.rollbacks.len() - 1, outcome);
+        timeline.end_rollback(timeline.rollbacks.len() - 1, RollbackOutcome::CompleteAt(Timestamp(now + 1)));
     }
 
     #[test]
-    fn snapshot_before_the_time_of_a_rollback_stays_unless_a_clock_was_far_enough_ahead() {
+    fn clock_that_was_ahead_can_hide_an_earlier_snapshot() {
         let mut timeline = with_snapshot_at(10);
-        roll_back(&mut timeline, 15, 20, RollbackOutcome::Unknown);
-        assert!(timeline.has_stayed(&SNAPSHOT, 0, ClockErrors { ahead_ms: 5, ..CORRECT }));
-        assert!(!timeline.has_stayed(&SNAPSHOT, 0, ClockErrors { ahead_ms: 6, ..CORRECT }));
+        roll_back(&mut timeline, 15, 20);
+        assert!(timeline.must_have(&SNAPSHOT, |_| ClockErrors { ahead_ms: 5, ..CORRECT }));
+        assert!(!timeline.must_have(&SNAPSHOT, |_| ClockErrors { ahead_ms: 6, ..CORRECT }));
+    }
+
+    #[test]
+    fn later_jump_of_a_clock_excuses_nothing() {
+        let mut timeline = with_snapshot_at(10);
+        roll_back(&mut timeline, 15, 20);
+        let errors_until = |time: Timestamp| ClockErrors { ahead_ms: if time.0 > 10 { 60 } else { 0 }, ..CORRECT };
+        assert!(timeline.must_have(&SNAPSHOT, errors_until));
+    }
+
+    #[test]
+    fn complete_rollback_brings_a_forgotten_snapshot_back() {
+        let mut timeline = with_snapshot_at(10);
+        timeline.forget(SNAPSHOT, Timestamp(20));
+        timeline.begin_rollback(Timestamp(15), Timestamp(30));
+        assert!(!timeline.must_have(&SNAPSHOT, |_| CORRECT));
+        timeline.end_rollback(0, RollbackOutcome::CompleteAt(Timestamp(31)));
+        assert!(timeline.must_have(&SNAPSHOT, |_| ClockErrors { behind_ms: 4, ..CORRECT }));
+        assert!(!timeline.must_have(&SNAPSHOT, |_| ClockErrors { behind_ms: 5, ..CORRECT }));
     }
 
     #[test]
     fn refused_rollback_takes_nothing_away() {
         let mut timeline = with_snapshot_at(10);
-        roll_back(&mut timeline, 5, 20, RollbackOutcome::Refused);
-        assert!(timeline.has_stayed(&SNAPSHOT, 0, CORRECT));
+        timeline.begin_rollback(Timestamp(5), Timestamp(20));
+        timeline.end_rollback(0, RollbackOutcome::Refused);
+        assert!(timeline.must_have(&SNAPSHOT, |_| CORRECT));
     }
 
     #[test]
-    fn complete_rollback_brings_a_forgotten_snapshot_back_unless_a_clock_was_far_enough_behind() {
-        let mut timeline = with_snapshot_at(10);
-        timeline.forget(SNAPSHOT, Timestamp(20));
-        roll_back(&mut timeline, 15, 30, RollbackOutcome::Unknown);
-        assert!(!timeline.is_brought_back(&SNAPSHOT, 0, CORRECT));
-        timeline.end_rollback(0, RollbackOutcome::Complete);
-        assert!(timeline.is_brought_back(&SNAPSHOT, 0, ClockErrors { behind_ms: 4, ..CORRECT }));
-        assert!(!timeline.is_brought_back(&SNAPSHOT, 0, ClockErrors { behind_ms: 5, ..CORRECT }));
-    }
-
-    #[test]
-    fn second_rollback_undoes_the_first_only_if_it_returns_to_a_time_before_it() {
-        for (to, is_back) in [(15, true), (25, false)] {
+    fn rollback_reaches_each_period_of_a_snapshot() {
+        for (to, is_back) in [(5, false), (15, true), (25, false), (35, true), (45, false)] {
             let mut timeline = with_snapshot_at(10);
-            roll_back(&mut timeline, 5, 20, RollbackOutcome::Complete);
-            roll_back(&mut timeline, to, 30, RollbackOutcome::Complete);
-            assert_eq!(timeline.is_brought_back(&SNAPSHOT, 0, CORRECT), is_back, "to {to}");
+            roll_back(&mut timeline, 5, 20);
+            roll_back(&mut timeline, 15, 30);
+            timeline.forget(SNAPSHOT, Timestamp(40));
+            roll_back(&mut timeline, to, 50);
+            assert_eq!(timeline.must_have(&SNAPSHOT, |_| CORRECT), is_back, "to {to}");
         }
     }
 }
