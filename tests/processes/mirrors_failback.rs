@@ -120,7 +120,7 @@ async fn unchanged_home_follows_the_prune_of_its_successor() {
     laptop.vault.servers[0].start();
     until_firing(&laptop.vault, &["failback_needed"]).await;
     let shown = laptop.vault.run(&format!("archive show {HOME}"));
-    assert!(shown.contains(&format!("needed: the backups since the promotion are in archive {MIRROR}")), "{shown}");
+    assert!(shown.contains(&format!("the backups since the promotion are in archive {MIRROR}")), "{shown}");
 
     laptop.vault.run("archive failback laptop --yes --wait");
 

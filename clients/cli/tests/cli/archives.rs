@@ -81,7 +81,7 @@ async fn archive_is_named_by_guid_id_or_device() {
         let harness = harness.expect(INTEGRITY, 200, json!({ "verified_at": "2027-01-02T03:04:05Z" }));
         let harness = harness.expect(FAILBACK, 200, json!({ "successor": 8, "running": false }));
         let result = harness.run(&format!("archive show {reference}")).await;
-        assert!(result.out.contains("failback     needed: the backups since the promotion are in archive 8\n"), "{result:?}");
+        assert!(result.out.contains("failback     the backups since the promotion are in archive 8\n"), "{result:?}");
         assert!(result.out.contains("home         ark / shelf\n"), "{result:?}");
         assert!(result.out.contains("verified     2027-01-02T03:04:05Z\n"), "{result:?}");
     }

@@ -75,7 +75,7 @@ pub(super) async fn describe(
         if running {
             format!("running: the home is taking the backups of archive {successor}")
         } else {
-            format!("needed: the backups since the promotion are in archive {successor}")
+            format!("the backups since the promotion are in archive {successor}")
         }
     }))
 }
