@@ -177,9 +177,13 @@ impl Operator<'_> {
         self.refused(self.act(&format!("archives/{}/failback", first.mirror.0)).await, &["cannot_fail_back"])?;
         // Objects come back that only one side has deleted.
         self.expect_loss(Side::Source);
-        for Remainder { source, mirror, .. } in &returned {
+        for Remainder { source, mirror, files: at_promotion } in &returned {
             let state = self.state();
-            let files = lasting_files(&state, self.fleet, state.archives().get(*mirror).ok_or("a successor is gone")?);
+            let mut files = lasting_files(&state, self.fleet, state.archives().get(*mirror).ok_or("a successor is gone")?);
+            // An unchanged successor is an ancestor of the former home, so a prune that had not reached it stays in force.
+            if files == *at_promotion {
+                files.retain(|file, _| !self.is_pruned(*mirror, file));
+            }
             self.act(&format!("archives/{}/failback", source.id.0)).await?;
             if source.repository.is_some() {
                 self.try_rollback_during_failback(source.id).await?;
@@ -360,16 +364,20 @@ impl Operator<'_> {
         let state = self.state();
         let found = lasting_files(&state, self.fleet, state.archives().get(archive).ok_or("a promoted archive is gone")?);
         // Devices keep working, and can delete their objects as soon as the archive serves again.
-        let backups = self.system.workload().backups();
-        let is_pruned = |key| backups.repositories.iter().any(|it| it.archive == archive && it.deleted.contains(&key));
         let is_deleted = |file: &str| {
-            StoredFile::parse(file).is_some_and(|stored| is_pruned(stored.key) && !found.contains_key(file))
-                || object_of_file(file).is_some_and(|name| backups.deletions.contains(&(archive, name)))
+            (self.is_pruned(archive, file) && !found.contains_key(file))
+                || object_of_file(file).is_some_and(|name| self.system.workload().backups().deletions.contains(&(archive, name)))
         };
         match expected.iter().find(|(name, contents)| found.get(*name) != Some(contents) && !is_deleted(name)) {
             Some((name, _)) => Err(format!("after its promotion, {archive} lacks {name}, which its mirror had").into()),
             None => Ok(()),
         }
+    }
+
+    /// Whether a client that now uses the archive has begun to delete the object of this file.
+    fn is_pruned(&self, archive: ArchiveId, file: &str) -> bool {
+        let Some(stored) = StoredFile::parse(file) else { return false };
+        self.system.workload().backups().repositories.iter().any(|it| it.archive == archive && it.deleted.contains(&stored.key))
     }
 
     async fn until_caught_up(&self) -> Attempt {
