@@ -146,6 +146,8 @@ regressions! {
     release_that_a_recovery_has_lost_is_uploaded_again:
         "The survivor of a recovery had a damaged release file. The simulated operator did not upload it again, so the upgrade \
          never ended.",
+    record_that_expires_at_a_recovery_is_checked:
+        "A recovered node deleted its last old record as it started, and `history-preserved` looked for that record.",
 }
 
 fn directory() -> PathBuf {

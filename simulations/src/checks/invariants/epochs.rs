@@ -55,6 +55,10 @@ impl Epochs {
             let sealed = Sealed::open(stored.bytes.to_vec())
                 .map_err(|error| broken(NAME, format!("invalid record {} on {source}: {error}", stored.revision)))?;
             let found = format!("\"{}\" on {source}", sealed.record.event);
+            // Retention can delete the record before the first one as soon as a node starts.
+            if stored.revision == after.next() {
+                self.add(Cursor { epoch, revision: after }, sealed.record.previous, format!("the record before {found}"))?;
+            }
             self.add(Cursor { epoch, revision: stored.revision }, sealed.hash, found)?;
             if self.examined.insert(sealed.hash) {
                 self.examine(&sealed.record)?;
