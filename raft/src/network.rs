@@ -38,6 +38,7 @@ use tokio::time::Instant;
 
 use crate::{
     counters::Meter,
+    log::retention::SnapshotsInFlight,
     network::{
         append_client::AppendClient,
         peers::{PeerCallError, Peers},
@@ -59,6 +60,7 @@ pub(crate) struct Network {
     pub(crate) meter: Arc<Meter>,
     pub(crate) stop: StopSignal,
     pub(crate) timing: Timing,
+    pub(crate) snapshots: SnapshotsInFlight,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
@@ -73,6 +75,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             blocking: Arc::clone(&self.blocking),
             meter: Arc::clone(&self.meter),
             stop: self.stop.clone(),
+            snapshots: self.snapshots.clone(),
         }
     }
 }
@@ -86,6 +89,7 @@ pub(crate) struct PeerClient {
     blocking: Arc<dyn Blocking>,
     meter: Arc<Meter>,
     stop: StopSignal,
+    snapshots: SnapshotsInFlight,
 }
 
 impl PeerClient {
@@ -153,6 +157,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         let SnapshotData::Stored(checkpoint) = snapshot.snapshot else {
             return Err(ReplicationClosed::new("cannot send a snapshot that is still being received").into());
         };
+        let _in_flight = snapshot.meta.last_log_id.map(|last| self.snapshots.begin(last.index));
         let Self { id, peers, blocking, meter, stop, .. } = self;
         let sender = SnapshotSender { peers, id: *id, blocking, meter, stop };
         tokio::select! {

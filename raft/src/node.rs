@@ -50,7 +50,7 @@ use crate::{
     },
     log::{
         repair::LogRepair,
-        retention,
+        retention::{self, SnapshotsInFlight},
         store::{LogStore, durably},
     },
     network::{
@@ -133,12 +133,14 @@ impl Node {
             peers.add_member(member.0, described);
         }
         let timing = Timing::of(&config);
+        let snapshots = SnapshotsInFlight::default();
         let network = Network {
             peers: Arc::clone(&peers),
             blocking: Arc::clone(&blocking),
             meter: Arc::clone(&meter),
             stop: stop.clone(),
             timing: timing.clone(),
+            snapshots: snapshots.clone(),
         };
         #[cfg(feature = "simulation")]
         let network = crate::network::faults::FaultyNetwork(network);
@@ -251,7 +253,7 @@ impl Node {
             timing,
             monitor,
         }));
-        node.start_tasks(readiness_results, batcher, forward_batcher, clock);
+        node.start_tasks(readiness_results, batcher, forward_batcher, clock, snapshots);
         Ok(node)
     }
 
@@ -261,6 +263,7 @@ impl Node {
         batcher: ProposalBatcher,
         forward_batcher: ForwardBatcher,
         clock: Arc<ClockMonitor>,
+        snapshots: SnapshotsInFlight,
     ) {
         let inner = &*self.0;
         let Inner { config, raft, leadership, published, log, ledger, stop, timing, lanes, .. } = inner;
@@ -315,7 +318,7 @@ impl Node {
         let distance = checkpoints::Distance { changes: config.checkpoint_every, bytes: config.checkpoint_bytes };
         let checkpoints = checkpoints::write_when_due(raft.clone(), ledger.clone(), Arc::clone(published), distance);
         spawn("checkpoint writer", Box::pin(checkpoints));
-        let purging = retention::purge(raft.clone(), Arc::clone(published), config.log_kept);
+        let purging = retention::purge(raft.clone(), Arc::clone(published), snapshots, config.log_kept);
         spawn("log purge", Box::pin(purging));
         spawn("journal floor", Box::pin(floor::follow(self.clone())));
         spawn("journal index", Box::pin(indexing::follow(self.clone())));

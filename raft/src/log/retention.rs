@@ -6,10 +6,15 @@
 //! more than configured, and a new leader has no responses yet: if the leader changes during such a transfer, the receiver may
 //! need another snapshot.
 //!
+//! A transfer can begin before the first response of a node that has returned, so the entries after its snapshot are kept too.
+//!
 //! The leader also keeps the entries for a node that an upgrade restarts. Its new version has little time to become ready, and
 //! would be given up during a long snapshot.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, Mutex, PoisonError, Weak},
+    time::Duration,
+};
 
 use bursar_domain::{
     AuthorityNodeId, State,
@@ -33,9 +38,28 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum time between two checks, because the metrics change several times for each write.
 const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(50);
 
-/// Purges the log behind checkpoints, except for the last `kept` entries that a checkpoint covers and the entries that recently
-/// responding or switching nodes lack. Returns when the core stops.
-pub(crate) async fn purge(raft: Raft, published: Arc<PublishedState>, kept: u64) {
+/// The last entries of the snapshots that are being sent.
+#[derive(Clone, Default)]
+pub(crate) struct SnapshotsInFlight(Arc<Mutex<Vec<Weak<u64>>>>);
+
+impl SnapshotsInFlight {
+    /// Keeps the entries after `last_entry` until the result is dropped.
+    pub(crate) fn begin(&self, last_entry: u64) -> Arc<u64> {
+        let guard = Arc::new(last_entry);
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::downgrade(&guard));
+        guard
+    }
+
+    fn oldest(&self) -> Option<u64> {
+        let mut transfers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        transfers.retain(|transfer| transfer.strong_count() > 0);
+        transfers.iter().filter_map(Weak::upgrade).map(|last_entry| *last_entry).min()
+    }
+}
+
+/// Purges the log behind checkpoints, except for the last `kept` entries that a checkpoint covers, the entries that recently
+/// responding or switching nodes lack, and those after a snapshot in flight. Returns when the core stops.
+pub(crate) async fn purge(raft: Raft, published: Arc<PublishedState>, snapshots: SnapshotsInFlight, kept: u64) {
     let mut metrics = raft.metrics();
     let mut requested = None;
     loop {
@@ -45,7 +69,7 @@ pub(crate) async fn purge(raft: Raft, published: Arc<PublishedState>, kept: u64)
             let state = published.state();
             let switching = peers(&metrics).into_iter().filter(|peer| is_switching(&state, peer.id));
             let lacking = responding_peers(&metrics, RESPONSE_AGE_MAX).chain(switching).map(|peer| peer.matched);
-            purge_up_to(LogIndexes::of(&metrics), kept, LAG_MAX, lacking)
+            purge_up_to(LogIndexes::of(&metrics), kept, LAG_MAX, lacking.chain(snapshots.oldest().map(Some)))
         };
         if due > requested {
             requested = due;
@@ -122,6 +146,18 @@ mod tests {
         // These nodes get a snapshot and continue after it.
         assert_eq!(up_to(LOG, 20, &[Some(50)]), None);
         assert_eq!(up_to(LOG, 20, &[None]), None);
+    }
+
+    #[test]
+    fn snapshot_keeps_entries_until_its_transfer_ends() {
+        let snapshots = SnapshotsInFlight::default();
+        let older = snapshots.begin(300);
+        let newer = snapshots.begin(500);
+        assert_eq!(snapshots.oldest(), Some(300));
+        drop(older);
+        assert_eq!(snapshots.oldest(), Some(500));
+        drop(newer);
+        assert_eq!(snapshots.oldest(), None);
     }
 
     #[test]

@@ -1,10 +1,12 @@
 //! Nodes that return after an absence: they get recent entries from the log, and older ones from a snapshot.
 
+use std::time::Duration;
+
 use bursar_domain::Revision;
 use bursar_net::{Lane, Link};
 use bursar_raft::{Consistency, ReadError, Unavailability};
 use bursar_storage::log::Vote;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
     impersonation::{Sender, message},
@@ -57,6 +59,42 @@ async fn follower_behind_a_purge_gets_the_state_and_missing_records() {
     assert_eq!(ours.len() as u64, state.revision().0);
     assert_eq!(ours, theirs);
     stop_all(nodes.into_iter().chain([back])).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn entries_after_a_snapshot_stay_before_its_receiver_responds() {
+    let cluster = Cluster::new(|config| {
+        config.checkpoint_every = 20;
+        config.log_kept = 0;
+    });
+    let (leader, mut nodes) = cluster.three_with_leader().await;
+    let away = nodes.remove(0);
+    let id = away.node.id().0;
+    let address = away.address.clone();
+    let last_entry = away.node.status().last_log;
+    let disk = away.stop().await;
+    let create_sites = async |prefix: &str| {
+        for number in 0..50 {
+            cluster.create_site(&leader.node, &format!("{prefix} {number}")).await.unwrap().outcome.unwrap();
+        }
+    };
+    create_sites("before").await;
+    leader.node.status_when(soon(), |status| status.purged > last_entry).await.unwrap();
+
+    // The port is open again, so the leader's next attempt waits for the handshake. A checkpoint is written meanwhile.
+    let listener = cluster.listen(&address).await;
+    sleep(Duration::from_secs(2)).await;
+    let offered = leader.node.status().snapshot;
+    create_sites("meanwhile").await;
+    leader.node.status_when(soon(), |status| status.snapshot > offered).await.unwrap();
+    sleep(Duration::from_secs(1)).await;
+    let back = cluster.try_start_on(listener, id, disk).await.unwrap();
+
+    let state = back.node.read(Consistency::Linearizable, None, soon()).await.unwrap();
+    assert_eq!(state.sites().len(), 100);
+    assert_eq!(back.node.counters().snapshots_installed, 1);
+    leader.node.status_when(soon(), |status| status.purged > offered).await.expect("the purge goes on after the transfer");
+    stop_all(nodes.into_iter().chain([leader, back])).await;
 }
 
 /// Offers a snapshot and waits until the receiver accepts it.
@@ -144,7 +182,7 @@ async fn node_that_lags_serves_only_stale_reads() {
     let [first, second, third] = disks.try_into().ok().unwrap();
 
     let alone = cluster.start(1, first).await;
-    let a_moment = || Instant::now() + std::time::Duration::from_millis(50);
+    let a_moment = || Instant::now() + Duration::from_millis(50);
     let refused = alone.node.read(Consistency::Linearizable, None, a_moment()).await.unwrap_err();
     let is_without_leader = matches!(refused, ReadError::Unavailable { reason: Unavailability::NoLeader, .. });
     assert!(is_without_leader, "{refused}");
