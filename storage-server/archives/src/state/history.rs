@@ -229,7 +229,7 @@ impl History {
 
     pub(super) fn apply(&mut self, fact: Fact) {
         match fact {
-            // The removals outlast it, and so does what they lack.
+            // A reset keeps the removals, so it also keeps the record of which ones are forgotten.
             Fact::Reset => *self = Self { forgotten_until: self.forgotten_until, ..Self::default() },
             Fact::Run { id, last } => self.extend_run(id, last),
             Fact::Rollback(rollback) => {

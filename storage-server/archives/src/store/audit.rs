@@ -100,7 +100,7 @@ impl LockedCopy<'_> {
         }
         if let Err(error) = set_deleted_files_aside(folder, &forgotten) {
             warn!(copy = %self.id, %error, "cannot rename the files of objects that their device has deleted long ago");
-            changes.extend(missing_removals(state, &forgotten));
+            changes.extend(removals_that_hide(state, &forgotten));
             // Only the older journal shows that these files are to be kept as lost, so it stays for the next audit.
             inventories = Inventories::of(self.store, self.id, None);
         }
@@ -231,10 +231,14 @@ fn entries_from_headers(folder: &dyn Folder, state: &State, names: &[ObjectName]
     Ok(changes)
 }
 
-/// What hides the files of deleted objects from clients while they cannot be renamed.
-fn missing_removals(state: &State, deleted: &BTreeMap<ObjectName, Entry>) -> impl Iterator<Item = Change> {
-    let unnamed = deleted.iter().filter(|(name, entry)| !state.has_removed(name, **entry));
-    unnamed.filter_map(|(name, entry)| Some(Change::Removal(removal(name, entry.hash?), state.head().number())))
+/// What hides the files of deleted objects from clients while they cannot be renamed. If one lacks its removal, all get a new one,
+/// because each new removal can displace an old one.
+fn removals_that_hide(state: &State, deleted: &BTreeMap<ObjectName, Entry>) -> Vec<Change> {
+    if deleted.iter().all(|(name, entry)| entry.hash.is_none() || state.has_removed(name, *entry)) {
+        return Vec::new();
+    }
+    let number = state.head().number();
+    deleted.iter().filter_map(|(name, entry)| Some(Change::Removal(removal(name, entry.hash?), number))).collect()
 }
 
 /// Whether a finding changes what clients see. During a sync, the position of the peer covers it.
@@ -271,4 +275,28 @@ fn save(inventories: &Inventories<'_>, state: &mut State, changes: &[Change], mu
         state.version = version;
     }
     Saved { tails, is_complete: may_record && tails.iter().any(Option::is_some) }
+}
+
+#[cfg(test)]
+mod tests {
+    use bursar_domain::Hash;
+
+    use super::*;
+    use crate::state::Format;
+
+    #[test]
+    fn one_missing_removal_renews_those_of_all_hidden_files() {
+        let entry = Entry { size: 1, hash: Some(Hash::of(b"x")) };
+        let named = ObjectName::parse("named").unwrap();
+        let mut state = State::default();
+        state.start_history(Format::Objects);
+        state.apply(&Change::Put(named.clone(), entry));
+        state.apply(&Change::Delete(named.clone()));
+        let mut deleted = BTreeMap::from([(named, entry)]);
+        assert_eq!(removals_that_hide(&state, &deleted).len(), 0);
+
+        deleted.insert(ObjectName::parse("forgotten").unwrap(), entry);
+
+        assert_eq!(removals_that_hide(&state, &deleted).len(), 2);
+    }
 }

@@ -343,6 +343,20 @@ async fn read_only_disk_serves_no_forgotten_deletion() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn mirror_keeps_a_forgotten_deletion_that_its_home_cannot_rename() {
+    let mut sites = with_journals(&["deleted", "kept"]).await;
+    let older = sites.source.disk.snapshot();
+    skip_a_million_changes(&mut sites.source, &[("kept", 10)]);
+    sites.source.disk.roll_back(&older);
+    fs::create_dir(sites.source.disk.path(&format!("{}/lost.deleted", HOME.copy))).unwrap();
+    sites.source.restart();
+
+    assert!(is_equal(sites.send().await.unwrap()));
+
+    assert_eq!(sites.mirror.disk.names(&sites.mirror.home().to_string()), ["journal.objects", "lost.deleted", "object.kept"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn older_home_takes_the_deletions_from_its_mirror() {
     let mut sites = with_journals(&["deleted", "kept"]).await;
     let older = Snapshot::of(&sites.source.disk);
