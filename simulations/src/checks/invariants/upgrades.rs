@@ -164,7 +164,7 @@ impl UnfinishedUpgrade {
         let current = upgrade::current(state);
         let missed = |row: &Server| Some((Machine::Server(row.id), upgrade::missed_upgrade(state, row.id)?.target().clone()));
         let servers = state.servers().iter().filter(|row| row.is_present()).filter_map(|row| missed(row));
-        let left_behind: Vec<_> = servers.chain(current.into_iter().flat_map(nodes_without_former_version)).collect();
+        let left_behind: Vec<_> = servers.chain(current.into_iter().flat_map(machines_without_former_version)).collect();
         if current.is_none() && left_behind.is_empty() {
             return None;
         }
@@ -175,11 +175,9 @@ impl UnfinishedUpgrade {
     }
 }
 
-/// A node that has joined with the new version has no other program to return to.
-fn nodes_without_former_version(upgrade: &Upgrade) -> impl Iterator<Item = (Machine, Version)> {
-    let failed = upgrade.machines.iter().filter(|status| {
-        matches!((status.machine, &status.step), (Machine::AuthorityNode(_), Step::Failed { failure: Failure::Download, .. }))
-    });
+/// A machine that has joined with the new version has no other program to return to.
+fn machines_without_former_version(upgrade: &Upgrade) -> impl Iterator<Item = (Machine, Version)> {
+    let failed = upgrade.machines.iter().filter(|status| matches!(status.step, Step::Failed { failure: Failure::Download, .. }));
     failed.filter(|_| upgrade.phase == Phase::Reverting).map(|status| (status.machine, upgrade.from.clone()))
 }
 
