@@ -22,7 +22,7 @@ pub(super) struct Timeline {
 
 #[derive(Debug)]
 struct Life {
-    /// That of the command which has stored the snapshot.
+    /// The era of the command that has stored the snapshot.
     era: usize,
     acknowledged: Timestamp,
     /// When a client began to delete it, by era.

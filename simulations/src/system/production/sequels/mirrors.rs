@@ -182,7 +182,8 @@ impl Operator<'_> {
             let mut files = lasting_files(&state, self.fleet, state.archives().get(*mirror).ok_or("a successor is gone")?);
             // An unchanged successor is an ancestor of the former home, so a prune that had not reached it stays in force.
             if files == *at_promotion {
-                files.retain(|file, _| !self.is_pruned(*mirror, file));
+                let at_home = lasting_files(&state, self.fleet, state.archives().get(source.id).ok_or("a former home is gone")?);
+                files.retain(|file, _| at_home.contains_key(file) || !self.is_pruned(*mirror, file));
             }
             self.act(&format!("archives/{}/failback", source.id.0)).await?;
             if source.repository.is_some() {
