@@ -112,6 +112,21 @@ fn trash_repairs_unnoticed_damage_before_it_expires() {
 }
 
 #[test]
+fn expired_file_with_a_damaged_header_repairs_a_later_upload() {
+    let until_the_revert = [PUT, Step::SaveDisk(Side::Home), DELETE, PUT, Step::ExpireTrash { until: 3 }, Step::RevertDisk];
+    let afterwards = [Step::Damage(Side::Home, Object::Index, Harm::FlipHeader), Step::Verify(Side::Home)];
+    check("spare", History::of(until_the_revert.into_iter().chain(afterwards)));
+}
+
+#[test]
+fn damage_in_the_trash_of_a_former_home_can_be_accepted() {
+    let only_in_the_mirror = [PUT, DELETE, Step::Sync, Step::ExpireTrash { until: 3 }, Step::Promote];
+    let damage = Step::Damage(Side::Home, Object::Index, Harm::Truncate);
+    let afterwards = [damage, Step::Promote, Step::MergeFormerHome, Step::Verify(Side::Home)];
+    check("merged trash", History::of(only_in_the_mirror.into_iter().chain(afterwards)));
+}
+
+#[test]
 fn expired_file_on_an_older_disk_of_the_mirror_protects_no_later_upload() {
     let until_the_expiry = [PUT, DELETE, Step::Sync, Step::ExpireTrash { until: 2 }, Step::SaveDisk(Side::Mirror), Step::Sync];
     let afterwards = [PUT, Step::RevertDisk, Step::Damage(Side::Home, Object::Index, Harm::FlipContents), Step::Move];

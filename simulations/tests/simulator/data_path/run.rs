@@ -428,14 +428,16 @@ impl Run {
     async fn verify_home(&mut self) -> Verdict {
         self.deliver_terms(Side::Home).await?;
         let lost = self.lost_objects()?;
+        let lost_trash = self.lost_merged_trash();
         let damaged = self.scrub_and_repair(Side::Home).await?;
-        if (damaged == 0) != lost.is_empty() {
+        let is_true = if damaged == 0 { lost.is_empty() } else { !(lost | lost_trash).is_empty() };
+        if !is_true {
             return Err(format!("the home reports {damaged} damaged objects, but no disk has {lost:?}"));
         }
         if damaged > 0 {
             self.accept_loss(Side::Home, damaged).await?;
+            self.model.lose(lost | lost_trash);
         }
-        self.model.lose(lost);
         self.risks.heal(Side::Home);
         Ok(())
     }

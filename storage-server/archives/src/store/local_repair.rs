@@ -122,17 +122,18 @@ impl ArchiveStore {
         Ok(repaired)
     }
 
-    /// A twin is an intact object of a repository with the same key.
+    /// A twin is another object of a repository with the same key. Its header does not matter: nothing repairs that of a spare.
     async fn repair_from_twin(&self, copy: CopyId, name: &ObjectName) -> Result<Option<ObjectInfo>, ArchiveRefusal> {
         let Some(damaged) = Stored::parse(name) else { return Ok(None) };
-        let find = move |copy: &mut LockedCopy<'_>| {
-            let with_key = copy.catalogue().with_key(damaged.key).map(Object::name);
-            let lacking = copy.state.get(&damaged.name()).filter(|_| copy.is_damaged(&damaged.name()));
-            let is_twin = |twin: &ObjectName| !copy.is_damaged(twin) && copy.state.get(twin) == lacking;
-            Ok(Vec::from_iter(with_key.filter(is_twin)))
+        let open = move |copy: &mut LockedCopy<'_>| {
+            let Some(lacking) = copy.state.get(&damaged.name()).filter(|_| copy.is_damaged(&damaged.name())) else {
+                return Ok(Vec::new());
+            };
+            let may_have_it = |twin: &Object<'_>| !copy.is_damaged(&twin.name()) && !twin.entry.contradicts(lacking);
+            let open = |twin: Object<'_>| ObjectReader::open_as(&*copy.folder, lacking.info(twin.name())?).ok();
+            Ok(copy.catalogue().with_key(damaged.key).filter(may_have_it).filter_map(open).collect())
         };
-        for twin in self.in_copy(copy, find).await? {
-            let Ok(reader) = self.try_open(copy, &twin, ObjectReader::open).await?.0 else { continue };
+        for reader in self.in_copy(copy, open).await? {
             let object = ObjectInfo { name: name.clone(), ..reader.info.clone() };
             let is_stored = self.store_from(copy, reader, object.clone()).await;
             self.sweep().await;

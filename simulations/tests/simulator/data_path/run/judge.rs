@@ -81,8 +81,18 @@ impl Run {
         if destroyed.is_empty() { Ok(lost) } else { Err(format!("the last intact file of {destroyed:?} is gone")) }
     }
 
+    /// The objects that a merge can have put into the trash, and of which a damage has left no intact file.
+    pub(super) fn lost_merged_trash(&self) -> Objects {
+        let harmed = self.all_merged_trash() & self.risks.harmed(Side::Home);
+        harmed - self.fleet.intact_objects(Side::Home) - self.fleet.intact_objects(Side::Mirror)
+    }
+
+    fn all_merged_trash(&self) -> Objects {
+        self.merged_trash.values().fold(Objects::NONE, |all, merged| all | *merged)
+    }
+
     fn check_space_is_freed(&self) -> Verdict {
-        let kept = self.merged_trash.values().fold(self.model.needed(), |kept, merged| kept | *merged);
+        let kept = self.model.needed() | self.all_merged_trash();
         let surplus = self.fleet.intact_objects(Side::Home) - kept - self.model.given_up;
         if surplus.is_empty() { Ok(()) } else { Err(format!("the home keeps {surplus:?}")) }
     }
