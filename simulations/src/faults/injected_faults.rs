@@ -5,6 +5,7 @@ use bursar_domain::Timestamp;
 use crate::checks::invariants::{ClockErrors, FaultContext};
 use crate::faults::call_faults::CallFaultEffect;
 use crate::faults::fault_log::FaultLog;
+use crate::machine::clock::SkippedTime;
 use crate::plan::{FaultKind, Plan, Role};
 use crate::runtime::shim::EPOCH_SECONDS;
 use crate::simulation::Simulation;
@@ -30,13 +31,14 @@ pub struct InjectedFaults<'w> {
     plan: &'w Plan,
     fault_log: &'w FaultLog,
     plan_began: Timestamp,
+    skipped_time: &'w SkippedTime,
 }
 
 impl<'w> InjectedFaults<'w> {
     pub fn of(simulation: &'w Simulation) -> Self {
         let setup = simulation.started_at.elapsed().saturating_sub(simulation.elapsed());
         let plan_began = Timestamp((EPOCH_SECONDS + setup.as_secs()) * 1_000);
-        Self { plan: &simulation.plan, fault_log: &simulation.fault_log, plan_began }
+        Self { plan: &simulation.plan, fault_log: &simulation.fault_log, plan_began, skipped_time: &simulation.skipped_time }
     }
 
     fn host_of(&self, process: &str) -> &str {
@@ -71,6 +73,7 @@ impl<'w> InjectedFaults<'w> {
     /// The largest errors that the clocks of the machines with this role can have had up to a time. No fault begins earlier than planned.
     fn errors_of_clocks(&self, role: Role, until: Timestamp) -> ClockErrors {
         let drift_ms = |ppm: i32, for_ms: u64| i64::from(ppm) * for_ms.cast_signed() / 1_000_000;
+        let until = self.skipped_time.subtract_from(until);
         let mut errors = ClockErrors::default();
         for (planned, _) in self.plan.processes(role) {
             let mut steps = vec![planned.clock_offset_ms, drift_ms(planned.clock_drift_ppm, WORKLOAD_MAX_MS)];
@@ -213,7 +216,12 @@ mod tests {
         let overrides = FleetOverrides { authority_nodes: Some(3), storage_servers: Some(20), tls: None };
         let (plan, fault_log) = (Plan::of_seed_as(7, overrides), FaultLog::default());
         let _active_fault = fault_log.begin(&kind);
-        check(&InjectedFaults { plan: &plan, fault_log: &fault_log, plan_began: Timestamp(0) })
+        check(&InjectedFaults {
+            plan: &plan,
+            fault_log: &fault_log,
+            plan_began: Timestamp(0),
+            skipped_time: &SkippedTime::default(),
+        })
     }
 
     fn is_silenced_by(kind: FaultKind) -> bool {
