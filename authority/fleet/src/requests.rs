@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use bursar_domain::{Actor, Rejection, ServerGuid, ServerId, Version};
+use bursar_domain::{Actor, Rejection, ServerGuid, ServerId, State, Version};
 use bursar_net::{FrameReader, FrameWriter, answer, frame};
 use bursar_protocol::{CALLS_MAX, ServerRequest, ServerResponse};
 use bytes::Bytes;
@@ -45,7 +45,7 @@ impl Shared {
         let response = match request {
             ServerRequest::Heartbeat { heartbeat, reported } => self.forward_heartbeat(server, guid, heartbeat, reported).boxed(),
             ServerRequest::StatusUpdate { ref request, update } => self.record_status_update(server, request, update).boxed(),
-            ServerRequest::Release { version } => return self.release_for(server, &version),
+            ServerRequest::Release { version } => self.find_release(server, version).boxed(),
             ServerRequest::Certificate(ref check) => {
                 self.check_certificate(server, check).map(ServerResponse::Certificate).boxed()
             }
@@ -62,18 +62,27 @@ impl Shared {
         response.await
     }
 
-    /// The release of a version, with its file for the platform of a server.
-    fn release_for(&self, server: ServerId, version: &Version) -> ServerResponse {
-        let state = self.node.latest();
-        let Some(row) = state.servers().get(server) else {
-            return ServerResponse::Unavailable { detail: format!("this node does not know {server}") };
-        };
-        let platform = row.facts.program.platform.as_str();
-        match signed_release(&state, version, platform) {
-            Some(release) => ServerResponse::Release(Box::new(release)),
-            // The server asks again: this node may lag behind.
-            None => ServerResponse::Unavailable { detail: missing_release(platform) },
+    /// The server gives up if there is no release, so a stale state must not say that.
+    async fn find_release(&self, server: ServerId, version: Version) -> ServerResponse {
+        if let release @ ServerResponse::Release(_) = release_for(&self.node.latest(), server, &version) {
+            return release;
         }
+        match self.linearizable_state().await {
+            Ok(state) => release_for(&state, server, &version),
+            Err(response) => response,
+        }
+    }
+}
+
+/// The release of a version, with its file for the platform of a server.
+fn release_for(state: &State, server: ServerId, version: &Version) -> ServerResponse {
+    let Some(row) = state.servers().get(server) else {
+        return ServerResponse::Unavailable { detail: format!("this node does not know {server}") };
+    };
+    let platform = row.facts.program.platform.as_str();
+    match signed_release(state, version, platform) {
+        Some(release) => ServerResponse::Release(Box::new(release)),
+        None => refused("release_not_found", missing_release(platform)),
     }
 }
 

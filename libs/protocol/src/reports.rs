@@ -211,7 +211,7 @@ pub enum ServerResponse {
     },
     /// The response to [`ServerRequest::Release`].
     Release(Box<SignedRelease>),
-    /// The ledger rejected the status update. A retry would fail as well.
+    /// The ledger rejected the status update, or has no such release. A retry would fail as well.
     Refused {
         /// A stable code.
         code: String,

@@ -48,7 +48,7 @@ impl Shared {
         self.linearizable_state().await.map_or_else(|response| response, |state| ServerResponse::RepositoryHome(home(state)))
     }
 
-    pub(super) async fn linearizable_state(&self) -> Result<Arc<State>, ServerResponse> {
+    pub(crate) async fn linearizable_state(&self) -> Result<Arc<State>, ServerResponse> {
         let read = self.node.read(Consistency::Linearizable, None, Instant::now() + READ_TIMEOUT).await;
         read.map_err(|error| ServerResponse::Unavailable { detail: error.to_string() })
     }

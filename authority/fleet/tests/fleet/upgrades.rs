@@ -333,6 +333,6 @@ async fn server_gets_a_remedy_if_the_cluster_lacks_a_release() {
     let joined = Joined::online(&cluster, &first, 1, DESTINATION).await;
     let answer = joined.call(1, ServerRequest::Release { version: version(FORMER) }).await;
     let has_remedy = |detail: &str| detail.ends_with("by hand, with `bursar select-version`");
-    assert!(matches!(&answer, ServerResponse::Unavailable { detail } if has_remedy(detail)), "{answer:?}");
+    assert!(matches!(&answer, ServerResponse::Refused { detail, .. } if has_remedy(detail)), "{answer:?}");
     first.stop().await;
 }

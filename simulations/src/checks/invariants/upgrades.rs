@@ -175,9 +175,13 @@ impl UnfinishedUpgrade {
     }
 }
 
-/// A machine that has joined with the new version has no other program to return to.
+/// A machine that has joined with the new version has no other program to return to. Its failure names the remedy.
 fn machines_without_former_version(upgrade: &Upgrade) -> impl Iterator<Item = (Machine, Version)> {
-    let failed = upgrade.machines.iter().filter(|status| matches!(status.step, Step::Failed { failure: Failure::Download, .. }));
+    let names_remedy = |step: &Step| match step {
+        Step::Failed { failure: Failure::Download, detail, .. } => detail.to_string().contains("bursar select-version"),
+        _ => false,
+    };
+    let failed = upgrade.machines.iter().filter(move |status| names_remedy(&status.step));
     failed.filter(|_| upgrade.phase == Phase::Reverting).map(|status| (status.machine, upgrade.from.clone()))
 }
 

@@ -17,8 +17,6 @@ use crate::system::releases;
 const UPGRADES_END: &str = "upgrades-complete";
 /// The time limit for finishing an upgrade. It covers a restart of each authority node, and two rounds of storage servers.
 const FINISHED_WITHIN: Duration = Duration::from_secs(300);
-/// After this time, a machine reports that it cannot get a version.
-const DOWNLOAD_FAILS_AFTER: Duration = Duration::from_secs(600);
 /// How long an upgrade may wait for nothing that it names, while the leader takes the next step.
 const NAMED_WITHIN: Duration = Duration::from_secs(30);
 /// The time between two steps of the operators.
@@ -59,18 +57,14 @@ impl Production {
         let begun = Instant::now();
         let (mut named_at, mut installed_at) = (begun, begun);
         let mut uploaded_at = begun;
-        let mut limit = FINISHED_WITHIN;
         while let Some(UnfinishedUpgrade { waits, left_behind }) = self.unfinished_upgrade() {
-            if self.may_lack_former_version(simulation) {
-                limit = FINISHED_WITHIN + DOWNLOAD_FAILS_AFTER;
-            }
             if !waits.is_empty() {
                 named_at = Instant::now();
             } else if named_at.elapsed() >= NAMED_WITHIN {
                 return Err(InvariantViolation::new(UPGRADES_END, "the current upgrade does not name what it waits for"));
             }
-            if begun.elapsed() >= limit {
-                let (limit_s, waits) = (limit.as_secs(), waits.join(", "));
+            if begun.elapsed() >= FINISHED_WITHIN {
+                let (limit_s, waits) = (FINISHED_WITHIN.as_secs(), waits.join(", "));
                 let detail = format!("{limit_s} s after all faults ended, the last upgrade waits for: {waits}");
                 return Err(InvariantViolation::new(UPGRADES_END, detail));
             }
@@ -88,12 +82,6 @@ impl Production {
             self.check_during(simulation, STEP_INTERVAL).await?;
         }
         Ok(())
-    }
-
-    /// The replacement of a lost server can have only the new version. Operators select the former one when its download has failed.
-    fn may_lack_former_version(&self, simulation: &Simulation) -> bool {
-        let has_replacement = simulation.plan.faults.iter().any(|fault| matches!(fault.kind, FaultKind::LostServer { .. }));
-        has_replacement && self.check_state(|state| upgrade::current(state).is_some_and(|it| it.phase == Phase::Reverting))
     }
 
     /// If the survivor of a recovery had a damaged release file, no node has an intact one.

@@ -74,8 +74,10 @@ impl Coordinator for AuthorityCoordinator {
         let mut detail = "no authority node is reachable".to_owned();
         while let Ok(answer) = timeout_at(deadline, self.request_release(version)).await {
             match answer {
-                Ok(release) => return Ok(release),
-                Err(reason) => detail = reason,
+                Ok(ServerResponse::Release(release)) => return Ok(*release),
+                Ok(ServerResponse::Refused { detail, .. }) => return Err(detail),
+                Ok(ServerResponse::Unavailable { detail: reason }) | Err(reason) => detail = reason,
+                Ok(_) => "unexpected answer to a request for a release".clone_into(&mut detail),
             }
             sleep(RETRY_DELAY).await;
         }
@@ -122,24 +124,13 @@ impl Coordinator for AuthorityCoordinator {
 }
 
 impl AuthorityCoordinator {
-    async fn request_release(&mut self, version: &Version) -> Result<SignedRelease, String> {
+    async fn request_release(&mut self, version: &Version) -> Result<ServerResponse, String> {
         let link = self.connect(Lane::Control).await;
         let caller = Caller::new(link.reader, link.writer, 1);
         let request = ServerRequest::Release { version: version.clone() };
         let answer = caller.call(&request, Instant::now() + ANSWER_TIMEOUT).await.map_err(|error| error.to_string())?;
         self.search.mark_useful();
-        match answer {
-            ServerResponse::Release(release) => Ok(*release),
-            ServerResponse::Unavailable { detail } | ServerResponse::Refused { detail, .. } => Err(detail),
-            ServerResponse::HeartbeatReceived { .. }
-            | ServerResponse::StatusUpdateRecorded { .. }
-            | ServerResponse::Certificate(_)
-            | ServerResponse::Archives(_)
-            | ServerResponse::Leftovers(_)
-            | ServerResponse::Labels(_)
-            | ServerResponse::SurveyRecord(_)
-            | ServerResponse::RepositoryHome(_) => Err("unexpected answer to a request for a release".to_owned()),
-        }
+        Ok(answer)
     }
 
     async fn connect(&mut self, lane: Lane) -> Link {

@@ -80,7 +80,19 @@ fn invalid_release() -> SignedRelease {
 }
 
 #[tokio::test(start_paused = true)]
-async fn failure_is_reported_and_not_repeated() {
+async fn invalid_release_is_reported_once() {
+    assert_failure_is_reported_once(ServerResponse::Release(Box::new(invalid_release())), Failure::Verification).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn missing_release_is_reported_at_once() {
+    let refusal = ServerResponse::Refused { code: "release_not_found".into(), detail: "the cluster has no file".into() };
+    let began = tokio::time::Instant::now();
+    assert_failure_is_reported_once(refusal, Failure::Download).await;
+    assert!(began.elapsed().as_secs() < 120, "{:?}", began.elapsed());
+}
+
+async fn assert_failure_is_reported_once(answer: ServerResponse, expected: Failure) {
     let (cluster, machine) = adopted(&[1]).await;
     let mut node = cluster.node(1).await;
     let _running = machine.run().await;
@@ -97,13 +109,13 @@ async fn failure_is_reported_and_not_repeated() {
     };
     let (number, request) = download.next_request().await;
     assert_eq!(request, ServerRequest::Release { version: version() });
-    download.answer(number, ServerResponse::Release(Box::new(invalid_release()))).await;
+    download.answer(number, answer).await;
 
     let (number, _, update) = control.next_update().await;
     let StatusUpdate::Upgrade { upgrade: UPGRADE, report: Report::Failed { failure, .. } } = update else {
         panic!("unexpected update: {update:?}")
     };
-    assert_eq!(failure, Failure::Verification);
+    assert_eq!(failure, expected);
     control.answer(number, update_recorded()).await;
     // The next heartbeat is later than the server's work on the answer.
     let (_, request) = control.next_request().await;
