@@ -179,6 +179,10 @@ impl State {
         removals.is_some_and(|(removals, hash)| removals.contains_key(&removal(name, hash)))
     }
 
+    pub(crate) fn has_forgotten_removals(&self) -> bool {
+        self.history().is_some_and(|history| history.forgotten_until.is_some())
+    }
+
     /// Whether the device has deleted more objects since an included head than the copy can name.
     pub(crate) fn has_forgotten_removals_since(&self, older: Head) -> bool {
         let Some(position) = older.position else { return false };

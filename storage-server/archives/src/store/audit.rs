@@ -30,7 +30,7 @@ use crate::{
     layout::{DAMAGED, SEAL, object_names, sync_copy},
     object::read_entry,
     shards::{Sections, sync_shards},
-    state::{Change, Entry, Periods, State, Stored, lost_records, removal},
+    state::{Change, Entry, Periods, State, Stored, lost_records},
 };
 
 /// What is known of a copy apart from its inventory.
@@ -63,9 +63,12 @@ impl LockedCopy<'_> {
         let folder = &*self.folder;
         let mut sections = Sections::of(folder)?;
         let mut inventories = Inventories::of(self.store, self.id, Some(folder));
-        let Records { state: mut reread, suspects: outdated, forgotten, mut tails, has_gaps, are_complete } =
+        let Records { state: mut reread, suspects: outdated, mut forgotten, mut tails, has_gaps, are_complete } =
             self.read_records(&inventories)?;
         let state = reread.as_mut().unwrap_or(&mut self.state);
+        // The older journal can have been damaged since it named them.
+        forgotten.extend(self.writer.hidden_files.clone());
+        forgotten.retain(|name, entry| is_gone(state, name, *entry));
         let known = self.store.account(|accounts| accounts.get(self.id).map(Markers::of));
         if known.is_some() {
             // After a failed sync, a file can look complete although the disk does not have it.
@@ -100,9 +103,11 @@ impl LockedCopy<'_> {
         }
         if let Err(error) = set_deleted_files_aside(folder, &forgotten) {
             warn!(copy = %self.id, %error, "cannot rename the files of objects that their device has deleted long ago");
-            changes.extend(removals_that_hide(state, &forgotten));
+            self.writer.hidden_files = forgotten;
             // Only the older journal shows that these files are to be kept as lost, so it stays for the next audit.
             inventories = Inventories::of(self.store, self.id, None);
+        } else {
+            self.writer.hidden_files.clear();
         }
         let is_removed = |name: &&ObjectName| state.is_spare(name) || self.writer.unrecorded_deletions.contains(name);
         changes.extend(vanished.iter().filter(is_removed).cloned().map(Change::Delete));
@@ -176,8 +181,7 @@ impl LockedCopy<'_> {
         {
             suspects.extend(newest.objects().filter(|(name, entry)| outdated.get(name) != Some(*entry)).map(|(name, _)| name));
             if newest.has_forgotten_removals_since(outdated.head()) {
-                let is_gone = |name: &ObjectName, entry: Entry| newest.get(name).is_none_or(|now| now.contradicts(entry));
-                forgotten.extend(outdated.objects().filter(|(name, entry)| is_gone(name, *entry)));
+                forgotten.extend(outdated.objects().filter(|(name, entry)| is_gone(&newest, name, *entry)));
             }
         }
         Ok(Records { state: Some(newest), suspects, forgotten, tails, has_gaps, are_complete: are_whole && !has_gaps })
@@ -215,6 +219,11 @@ impl Markers {
     }
 }
 
+/// Whether an object of an older state was deleted or replaced since.
+fn is_gone(state: &State, name: &ObjectName, entry: Entry) -> bool {
+    state.get(name).is_none_or(|now| now.contradicts(entry))
+}
+
 fn entries_from_headers(folder: &dyn Folder, state: &State, names: &[ObjectName], has_gaps: bool) -> io::Result<Vec<Change>> {
     let mut changes = Vec::new();
     let mut previous = None;
@@ -229,16 +238,6 @@ fn entries_from_headers(folder: &dyn Folder, state: &State, names: &[ObjectName]
         changes.push(state.change_of(name.clone(), found, periods));
     }
     Ok(changes)
-}
-
-/// What hides the files of deleted objects from clients while they cannot be renamed. If one lacks its removal, all get a new one,
-/// because each new removal can displace an old one.
-fn removals_that_hide(state: &State, deleted: &BTreeMap<ObjectName, Entry>) -> Vec<Change> {
-    if deleted.iter().all(|(name, entry)| entry.hash.is_none() || state.has_removed(name, *entry)) {
-        return Vec::new();
-    }
-    let number = state.head().number();
-    deleted.iter().filter_map(|(name, entry)| Some(Change::Removal(removal(name, entry.hash?), number))).collect()
 }
 
 /// Whether a finding changes what clients see. During a sync, the position of the peer covers it.
@@ -275,28 +274,4 @@ fn save(inventories: &Inventories<'_>, state: &mut State, changes: &[Change], mu
         state.version = version;
     }
     Saved { tails, is_complete: may_record && tails.iter().any(Option::is_some) }
-}
-
-#[cfg(test)]
-mod tests {
-    use bursar_domain::Hash;
-
-    use super::*;
-    use crate::state::Format;
-
-    #[test]
-    fn one_missing_removal_renews_those_of_all_hidden_files() {
-        let entry = Entry { size: 1, hash: Some(Hash::of(b"x")) };
-        let named = ObjectName::parse("named").unwrap();
-        let mut state = State::default();
-        state.start_history(Format::Objects);
-        state.apply(&Change::Put(named.clone(), entry));
-        state.apply(&Change::Delete(named.clone()));
-        let mut deleted = BTreeMap::from([(named, entry)]);
-        assert_eq!(removals_that_hide(&state, &deleted).len(), 0);
-
-        deleted.insert(ObjectName::parse("forgotten").unwrap(), entry);
-
-        assert_eq!(removals_that_hide(&state, &deleted).len(), 2);
-    }
 }

@@ -244,7 +244,10 @@ impl LockedCopy<'_> {
     fn only_adds_new_object(&self, steps: &Steps) -> bool {
         let [Change::Put(name, entry), Change::History(Fact::Head(_))] = &steps.behind[..] else { return false };
         let state = &self.state;
-        state.has_object_journal() && state.head().partial.is_none() && !state.has_removed(name, *entry)
+        // An older journal in the directory can name a deletion that the state has forgotten.
+        let may_be_deleted =
+            state.has_removed(name, *entry) || (state.has_forgotten_removals() && self.writer.tails[0].is_none());
+        state.has_object_journal() && state.head().partial.is_none() && !may_be_deleted
     }
 
     /// A restore needs a lock, so a journal without room must not stop it. No other copy relies on its record.

@@ -336,6 +336,14 @@ impl LockedCopy<'_> {
         self.state.get(&found.name).is_some_and(|entry| entry.contradicts(Entry::from(found))) && self.is_damaged(&found.name)
     }
 
+    /// Whether a file belongs to an object that its device has deleted.
+    pub(super) fn is_deleted(&self, found: &ObjectInfo) -> bool {
+        let name = &found.name;
+        let entry = Entry::from(found);
+        let is_hidden = self.writer.hidden_files.get(name) == Some(&entry) && self.state.get(name).is_none();
+        is_hidden || self.state.is_deleted(name, entry)
+    }
+
     /// The inner error is that of the object.
     pub(crate) fn open_checked(
         &mut self,
@@ -348,7 +356,7 @@ impl LockedCopy<'_> {
             if self.is_another_object(&reader.info) {
                 return Ok(Err(damage("its file has other contents than were stored")));
             }
-            if self.state.is_deleted(name, Entry::from(&reader.info)) {
+            if self.is_deleted(&reader.info) {
                 return Ok(Err(io::ErrorKind::NotFound.into()));
             }
         }

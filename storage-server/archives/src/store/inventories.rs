@@ -18,7 +18,7 @@ use crate::{
     layout::{incoming_name, is_full, sync_copy},
     object::is_damage,
     record_file::{Contents, RecordCheck, RecordFile, Tail, compaction_threshold, text_of_changes},
-    state::{Change, Fact, Format, Position, State},
+    state::{Change, Entry, Fact, Format, Position, State},
 };
 
 /// An inventory file that has fallen behind is rewritten after one change for this many objects.
@@ -40,6 +40,9 @@ pub(super) struct Writer {
     pub(super) unrecorded_deletions: BTreeSet<ObjectName>,
     /// What explains those deletions to other copies.
     pub(super) unrecorded_facts: Vec<Fact>,
+    /// The files of deleted objects that no removal names, and that an audit could not rename. After a restart, the older journal in
+    /// the copy's directory names them again, so it is not rewritten meanwhile.
+    pub(super) hidden_files: BTreeMap<ObjectName, Entry>,
     /// The last one that this process has made.
     pub(super) last_position: Option<Position>,
 }
@@ -287,7 +290,8 @@ impl LockedCopy<'_> {
         if !self.state.has_journal() || self.writer.tails.iter().any(Option::is_some) {
             return Ok(());
         }
-        let inventories = Inventories::of(self.store, self.id, Some(&*self.folder));
+        let folder = self.writer.hidden_files.is_empty().then_some(&*self.folder);
+        let inventories = Inventories::of(self.store, self.id, folder);
         inventories.update(&self.state, &mut self.writer.tails, Durability::Immediate, |file, _| file.write(&self.state))
     }
 

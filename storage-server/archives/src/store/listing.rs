@@ -127,7 +127,7 @@ impl LockedCopy<'_> {
 
     pub(super) fn check_listing(&mut self, Listing { mut objects, unreadable }: Listing) -> io::Result<Listing> {
         self.compare_files()?;
-        objects.retain(|object| !self.is_stray(&object.name) && !self.state.is_deleted(&object.name, Entry::from(object)));
+        objects.retain(|object| !self.is_stray(&object.name) && !self.is_deleted(object));
         let differs = |object: &&ObjectInfo| self.state.get(&object.name).is_some_and(|entry| entry != Entry::from(*object));
         let mut suspects: Vec<_> = objects.iter().filter(differs).map(|object| object.name.clone()).collect();
         suspects.retain(|name| !self.is_damaged(name));

@@ -163,7 +163,7 @@ impl LockedCopy<'_> {
         match if_found(ObjectReader::open(&*self.folder, name)) {
             Ok(Some(ObjectReader { info: stored, .. })) => {
                 self.compare(name, Some(Entry::from(&stored)))?;
-                let is_outdated = self.is_another_object(&stored) || self.state.is_deleted(name, Entry::from(&stored));
+                let is_outdated = self.is_another_object(&stored) || self.is_deleted(&stored);
                 if stored != *object && !is_outdated {
                     return Err(Code::ObjectExists.because(format!("object {name} exists with hash {}", stored.hash)).into());
                 }

@@ -84,10 +84,6 @@ impl Planner<'_> {
         if mode == Mode::Replace || !offer.is_whole {
             return true;
         }
-        // The peer can have made the removal from a head alone, to hide a file that it could not rename.
-        if offer.state.has_forgotten_removals_since(own.head()) {
-            return false;
-        }
         // A mirror without a history still follows its source. A home can have got the object again.
         offer.state.has_removed(name, entry) && (own.head() != Head::UNKNOWN || mode == Mode::Follow)
     }

@@ -332,6 +332,34 @@ async fn deleted_object_that_cannot_be_renamed_blocks_no_other() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn hidden_file_gets_no_removal_that_a_mirror_could_take_as_a_proof() {
+    let mut home = with_files_of_forgotten_deletions().await;
+    fs::create_dir(home.disk.path(&format!("{}/lost.first", HOME.copy))).unwrap();
+    let duplicate = home.disk.mirrors.path().join(HOME.copy.to_string());
+    let before = fs::read_to_string(&duplicate).unwrap();
+
+    home.restart();
+
+    assert_eq!(listed(&home).await, ["kept"]);
+    assert_eq!(fs::read_to_string(&duplicate).unwrap(), before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn hidden_object_can_be_stored_again() {
+    let mut home = with_files_of_forgotten_deletions().await;
+    let obstacle = home.disk.path(&format!("{}/lost.first", HOME.copy));
+    fs::create_dir(&obstacle).unwrap();
+    home.restart();
+
+    home.put("first", 10).await.unwrap();
+    fs::remove_dir(&obstacle).unwrap();
+
+    assert_eq!(listed(&home).await, ["first", "kept"]);
+    home.restart();
+    assert_eq!(home.get("first", ByteRange::ALL).await.unwrap(), object("first", 10).1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn read_only_disk_serves_no_forgotten_deletion() {
     let mut home = with_files_of_forgotten_deletions().await;
 
