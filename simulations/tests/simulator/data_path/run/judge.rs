@@ -81,9 +81,10 @@ impl Run {
         if destroyed.is_empty() { Ok(lost) } else { Err(format!("the last intact file of {destroyed:?} is gone")) }
     }
 
-    /// The objects that a merge can have put into the trash, and of which a damage has left no intact file.
+    /// The objects that a merge can have put into the trash, and whose last file an injected fault has damaged. The model does not
+    /// know whether they are there, so the home may or may not report them.
     pub(super) fn lost_merged_trash(&self) -> Objects {
-        let harmed = self.all_merged_trash() & self.risks.harmed(Side::Home);
+        let harmed = self.all_merged_trash() & self.risks.harmed(Side::Home) & self.risks.endangered;
         harmed - self.fleet.intact_objects(Side::Home) - self.fleet.intact_objects(Side::Mirror)
     }
 
