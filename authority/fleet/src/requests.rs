@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bursar_domain::{Actor, Rejection, ServerGuid, ServerId, State, Version};
 use bursar_net::{FrameReader, FrameWriter, answer, frame};
-use bursar_protocol::{CALLS_MAX, ServerRequest, ServerResponse};
+use bursar_protocol::{CALLS_MAX, RELEASE_NOT_FOUND, ServerRequest, ServerResponse};
 use bytes::Bytes;
 use futures_util::FutureExt;
 
@@ -82,7 +82,7 @@ fn release_for(state: &State, server: ServerId, version: &Version) -> ServerResp
     let platform = row.facts.program.platform.as_str();
     match signed_release(state, version, platform) {
         Some(release) => ServerResponse::Release(Box::new(release)),
-        None => refused("release_not_found", missing_release(platform)),
+        None => refused(RELEASE_NOT_FOUND, missing_release(platform)),
     }
 }
 

@@ -18,6 +18,8 @@ use crate::{Assignment, CertificateCheck, CertificateResponse, ProbeReport, Sign
 pub const ARCHIVES_PER_PAGE: usize = 1_000;
 /// The maximum number of copies in [`ServerRequest::Labels`] and in a [`SurveyRecord`].
 pub const COPIES_PER_PAGE: usize = 100;
+/// The code of the refusal of a [`ServerRequest::Release`], if the current ledger has no such release.
+pub const RELEASE_NOT_FOUND: &str = "release_not_found";
 
 /// A request from a storage server to an authority node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,7 +7,7 @@ use bursar_artifacts::{Artifact, ArtifactStore, StoreError, TransferError, fetch
 use bursar_domain::{AuthorityNodeId, Level, UpgradeId, Version, upgrade::Report};
 use bursar_installer::{Coordinator, INSTALLED_CHECK_INTERVAL, Programs};
 use bursar_net::{Caller, Lane, Link};
-use bursar_protocol::{Assignment, ServerRequest, ServerResponse, SignedRelease, StatusUpdate};
+use bursar_protocol::{Assignment, RELEASE_NOT_FOUND, ServerRequest, ServerResponse, SignedRelease, StatusUpdate};
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout_at},
@@ -75,8 +75,9 @@ impl Coordinator for AuthorityCoordinator {
         while let Ok(answer) = timeout_at(deadline, self.request_release(version)).await {
             match answer {
                 Ok(ServerResponse::Release(release)) => return Ok(*release),
-                Ok(ServerResponse::Refused { detail, .. }) => return Err(detail),
-                Ok(ServerResponse::Unavailable { detail: reason }) | Err(reason) => detail = reason,
+                Ok(ServerResponse::Refused { code, detail }) if code == RELEASE_NOT_FOUND => return Err(detail),
+                Ok(ServerResponse::Unavailable { detail: reason } | ServerResponse::Refused { detail: reason, .. })
+                | Err(reason) => detail = reason,
                 Ok(_) => "unexpected answer to a request for a release".clone_into(&mut detail),
             }
             sleep(RETRY_DELAY).await;
