@@ -547,8 +547,21 @@ fn checked<T>(what: &'static str, result: Result<T, ClientError>) -> Result<T, S
     result.map_err(|error| SetUpError::RequestFailed(what, error))
 }
 
-async fn until<T>(what: &'static str, mut poll: impl AsyncFnMut() -> Option<T>) -> Result<T, SetUpError> {
-    let deadline = Instant::now() + STEP_TIMEOUT;
+async fn until<T>(what: &'static str, poll: impl AsyncFnMut() -> Option<T>) -> Result<T, SetUpError> {
+    poll_until(Instant::now() + STEP_TIMEOUT, what, poll).await
+}
+
+/// For the step of a repair. Other faults can prevent it, so its time counts from their end.
+async fn until_repaired<T>(
+    simulation: &Simulation,
+    what: &'static str,
+    poll: impl AsyncFnMut() -> Option<T>,
+) -> Result<T, SetUpError> {
+    let faults_last_for = simulation.plan.duration().saturating_sub(simulation.elapsed());
+    poll_until(Instant::now() + faults_last_for + STEP_TIMEOUT, what, poll).await
+}
+
+async fn poll_until<T>(deadline: Instant, what: &'static str, mut poll: impl AsyncFnMut() -> Option<T>) -> Result<T, SetUpError> {
     loop {
         match poll().await {
             Some(found) => return Ok(found),

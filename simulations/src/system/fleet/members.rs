@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use super::authority_nodes::Initialisation;
 use super::servers::STOP_DELAY;
-use super::{AuthorityNode, Fleet, SetUpError, checked, lock, until};
+use super::{AuthorityNode, Fleet, SetUpError, checked, lock, until, until_repaired};
 use crate::checks::invariants::InvariantViolation;
 use crate::faults::nemesis::DueFault;
 use crate::plan::{FaultKind, Loss};
@@ -134,7 +134,7 @@ impl Fleet {
             ));
         }
         let not_repaired = |error: SetUpError| InvariantViolation::new("repair", format_args!("{process} lost {lost}: {error}"));
-        self.remove(client, node.id()).await.map_err(not_repaired)?;
+        self.remove(simulation, client, node.id()).await.map_err(not_repaired)?;
         self.add_node(client, node).await.map_err(not_repaired)
     }
 
@@ -171,7 +171,7 @@ impl Fleet {
             // Its log may still name a voter that was removed. Operators then follow the remedy in the status.
             Err(_) if simulation.fault_log.occurred(u64::from(u32::MAX), removes) => {
                 self.erase(node).await;
-                self.remove(client, node.id()).await?;
+                self.remove(simulation, client, node.id()).await?;
                 self.add_node(client, node).await?;
             }
             repaired => repaired?,
@@ -201,7 +201,7 @@ impl Fleet {
         }
         due_fault.record_injection();
         let active_fault = simulation.fault_log.begin(&due_fault.fault.kind);
-        self.remove(client, node.id()).await?;
+        self.remove(simulation, client, node.id()).await?;
         sleep(duration).await;
         self.erase(node).await;
         drop(active_fault);
@@ -229,8 +229,8 @@ impl Fleet {
     }
 
     /// Removes a member, and returns when it has left.
-    async fn remove(&self, client: &Client, id: u64) -> Result<(), SetUpError> {
-        until("a node is removed", async || match member(client, id).await?.intent {
+    async fn remove(&self, simulation: &Simulation, client: &Client, id: u64) -> Result<(), SetUpError> {
+        until_repaired(simulation, "a node is removed", async || match member(client, id).await?.intent {
             MemberIntent::Removed => Some(()),
             MemberIntent::Leaving => None,
             MemberIntent::Joining | MemberIntent::Voting => {

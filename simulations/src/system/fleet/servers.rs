@@ -19,7 +19,7 @@ use super::environment::program;
 use super::programs::shorten_probation;
 use super::{
     CONTROL_PORT, DEVICE_PORT, Fleet, PEER_PORT, ProcessLocation, SECRET_BYTES_MAX, SetUpError, SharedSettings, TRANSFER_PORT,
-    VERSION_DIFFERS, error_text, lock, until,
+    VERSION_DIFFERS, error_text, lock, until, until_repaired,
 };
 use crate::checks::secrets::Secrets;
 use crate::faults::nemesis::DueFault;
@@ -165,7 +165,7 @@ impl Fleet {
         host.enable(process);
         let mut details = server.wait_until_initialised().await?;
         let path = format!("servers/{id}");
-        until("a lost storage server is replaced", async || {
+        until_repaired(simulation, "a lost storage server is replaced", async || {
             let now: Server = client.get(&path, &ReadQuery::default()).await.ok()?.json().ok()?;
             if now.intent == ServerIntent::Removed {
                 // The replacement is no longer needed.
