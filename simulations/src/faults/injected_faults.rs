@@ -128,11 +128,12 @@ impl FaultContext for InjectedFaults<'_> {
             FaultKind::FaultyCalls { host: affected_host, effect, .. } => {
                 self.is_on_path(host, affected_host) && self.can_silence(*effect)
             }
-            // The server may not have learned yet of a node that has just joined the only other one.
-            FaultKind::RetiredNode { .. } => self.may_have_one_voter(),
+            // These wait for a join, and then stop a node at once. It can be the only one that the server has learned of.
+            FaultKind::RetiredNode { .. } | FaultKind::NodeDataLoss { .. } | FaultKind::DamagedLogTail { .. } => {
+                self.may_have_one_voter()
+            }
             // These do not affect servers: other nodes remain, or there was no leader yet.
-            FaultKind::NodeDataLoss { .. } | FaultKind::LateNode { .. } => false,
-            FaultKind::NonVotingNode { .. } | FaultKind::DamagedLogTail { .. } | FaultKind::PreferredLeader { .. } => false,
+            FaultKind::LateNode { .. } | FaultKind::NonVotingNode { .. } | FaultKind::PreferredLeader { .. } => false,
             FaultKind::ClockJump { .. } | FaultKind::ClockDrift { .. } => false,
             FaultKind::RefusedLeader { host: affected } => affected == host,
             FaultKind::FaultyChannel { .. } | FaultKind::DamagedHome { .. } | FaultKind::DamagedRelease { .. } => false,
