@@ -31,7 +31,7 @@ pub enum Comparison {
         /// How far the quorum's clocks are ahead of the leader's, in milliseconds. Negative if they are behind.
         ahead_ms: i64,
     },
-    /// The clocks are split into two halves that contradict each other.
+    /// The clocks are split into two halves that contradict each other, or could be if all voters had answered.
     Undecided {
         /// The offset of the earlier half from the leader's clock, in milliseconds.
         earlier_ms: i64,
@@ -48,8 +48,8 @@ pub fn compare(observed: &ClockOffsets) -> Comparison {
     let Some([earlier, later]) = middle(observed) else { return Comparison::TooFew };
     match (is_near(earlier, 0), is_near(later, 0)) {
         (true, true) => Comparison::Confirmed,
-        (false, false) => Comparison::Wrong { ahead_ms: earlier },
-        (true, false) | (false, true) => Comparison::Undecided { earlier_ms: earlier, later_ms: later },
+        (false, false) if earlier.signum() == later.signum() => Comparison::Wrong { ahead_ms: earlier },
+        _ => Comparison::Undecided { earlier_ms: earlier, later_ms: later },
     }
 }
 
@@ -60,8 +60,8 @@ pub fn is_settled(observed: &ClockOffsets) -> bool {
     agreeing > observed.voters / 2
 }
 
-/// The two middle clocks of those that answered, including the leader's. Both are the same if their number is odd. `None` if
-/// too few answered.
+/// The two clocks between which the median of all voters lies, whatever the silent ones show. Otherwise a minority of wrong clocks
+/// could decide. Both are the same if an odd number of voters have all answered. `None` if too few answered.
 fn middle(observed: &ClockOffsets) -> Option<[i64; 2]> {
     let ClockOffsets { voters, ahead_ms } = observed;
     let mut clocks: Vec<i64> = ahead_ms.values().copied().chain([0]).collect();
@@ -69,7 +69,9 @@ fn middle(observed: &ClockOffsets) -> Option<[i64; 2]> {
         return None;
     }
     clocks.sort_unstable();
-    Some([clocks[(clocks.len() - 1) / 2], clocks[clocks.len() / 2]])
+    let voters = clocks.len().max(*voters);
+    let silent = voters - clocks.len();
+    Some([clocks[(voters - 1) / 2 - silent], clocks[voters / 2]])
 }
 
 const fn is_near(median: i64, clock: i64) -> bool {
@@ -80,11 +82,11 @@ const fn is_near(median: i64, clock: i64) -> bool {
 /// the leader's own clock is close enough or too few voters answered. With only two clocks it is unknown which one is wrong.
 pub fn transfer_targets(observed: &ClockOffsets) -> Vec<AuthorityNodeId> {
     let Some(middle) = middle(observed) else { return Vec::new() };
-    // An even number of clocks has two in the middle. A node that is close to either of them qualifies.
-    let is_near = |clock: i64| middle.iter().any(|median| is_near(*median, clock));
-    if is_near(0) {
+    if !matches!(compare(observed), Comparison::Wrong { .. }) {
         return Vec::new();
     }
+    // A node that is close to either of the two qualifies.
+    let is_near = |clock: i64| middle.iter().any(|median| is_near(*median, clock));
     observed.ahead_ms.iter().filter(|(_, ahead)| is_near(**ahead)).map(|(node, _)| *node).collect()
 }
 
@@ -113,6 +115,17 @@ mod tests {
         assert_eq!(compared(3, &[-90_000, -89_000]), Comparison::Wrong { ahead_ms: -89_000 });
         assert_eq!(compared(3, &[-90_000]), Comparison::Undecided { earlier_ms: -90_000, later_ms: 0 });
         assert_eq!(compared(2, &[90_000]), Comparison::Undecided { earlier_ms: 0, later_ms: 90_000 });
+    }
+
+    #[test]
+    fn two_wrong_clocks_of_five_decide_nothing_while_two_voters_are_silent() {
+        for ahead_ms in [[90_000, 90_000], [0, 90_000], [-90_000, 90_000]] {
+            let expected = Comparison::Undecided { earlier_ms: ahead_ms[0].min(0), later_ms: 90_000 };
+            assert_eq!(compare(&observed(5, &ahead_ms)), expected);
+            assert_eq!(transfer_targets_of(5, &ahead_ms), NONE);
+        }
+        assert_eq!(compare(&observed(5, &[0, 0])), Comparison::Confirmed);
+        assert_eq!(compare(&observed(5, &[90_000; 3])), Comparison::Wrong { ahead_ms: 90_000 });
     }
 
     #[test]
