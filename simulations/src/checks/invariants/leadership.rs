@@ -186,7 +186,9 @@ impl Leadership {
 
 fn has_fault(node: &AuthorityNode, simulation: &Simulation) -> bool {
     let (own_host, own_process) = (node.location.host.name(), &node.location.process);
-    node.has_damaged_log()
+    // A node that shuts down for an upgrade closes its ports first, and then waits for the requests of its clients.
+    node.is_switching()
+        || node.has_damaged_log()
         || simulation.fault_log.occurred(RECENT_MS, |kind| match kind {
             FaultKind::Pause { process } | FaultKind::RetiredNode { process } => process == own_process,
             FaultKind::SlowDisk { host, .. }
