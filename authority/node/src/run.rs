@@ -230,6 +230,7 @@ pub async fn run_extended(
     let fleet = Fleet::new(node.clone(), fleet_config, fleet_parts);
 
     let (trigger, shutdown) = shutdown_channel();
+    let (peer_trigger, peer_shutdown) = shutdown_channel();
     let mut ports = TaskSet::new();
     let peer_lanes = Lanes {
         raft: node.lanes(),
@@ -264,7 +265,7 @@ pub async fn run_extended(
         [peer, control, api, api]
     };
     let (api_acceptor, certificate_reloading) = api_acceptor(world, certificate_paths, &credentials, own_certificate).await?;
-    let peer_server = serve_members(peer_listener, &credentials, peer_limits, peer_port, shutdown.clone());
+    let peer_server = serve_members(peer_listener, &credentials, peer_limits, peer_port, peer_shutdown);
     let control_server = serve_members(control_listener, &credentials, control_limits, control_port, shutdown.clone());
     let servers = StorageServers(fleet.clone());
     ports.spawn(serve_named("authority nodes", peer_server));
@@ -323,7 +324,15 @@ pub async fn run_extended(
         ended => ended,
     };
     trigger.request();
-    if tokio::time::timeout(DRAIN_TIMEOUT, async { while ports.join_next().await.is_some() {} }).await.is_err() {
+    let drained = async {
+        // A working node keeps its vote while it waits for its clients, so the peer port closes last.
+        while ended.is_ok() && ports.len() > 1 {
+            ports.join_next().await;
+        }
+        peer_trigger.request();
+        while ports.join_next().await.is_some() {}
+    };
+    if tokio::time::timeout(DRAIN_TIMEOUT, drained).await.is_err() {
         warn!("connections were still open at the shutdown timeout");
     }
     node.shutdown().await;

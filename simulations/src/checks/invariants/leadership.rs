@@ -186,9 +186,7 @@ impl Leadership {
 
 fn has_fault(node: &AuthorityNode, simulation: &Simulation) -> bool {
     let (own_host, own_process) = (node.location.host.name(), &node.location.process);
-    // A node that shuts down for an upgrade closes its ports first, and then waits for the requests of its clients.
-    node.is_switching()
-        || node.has_damaged_log()
+    node.has_damaged_log()
         || simulation.fault_log.occurred(RECENT_MS, |kind| match kind {
             FaultKind::Pause { process } | FaultKind::RetiredNode { process } => process == own_process,
             FaultKind::SlowDisk { host, .. }
