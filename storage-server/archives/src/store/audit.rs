@@ -67,8 +67,7 @@ impl LockedCopy<'_> {
             self.read_records(&inventories)?;
         let state = reread.as_mut().unwrap_or(&mut self.state);
         // The older journal can have been damaged since it named them.
-        forgotten.extend(self.writer.hidden_files.clone());
-        forgotten.retain(|name, entry| is_gone(state, name, *entry));
+        forgotten.extend(self.writer.hidden_files.clone().into_iter().filter(|(name, entry)| is_gone(state, name, *entry)));
         let known = self.store.account(|accounts| accounts.get(self.id).map(Markers::of));
         if known.is_some() {
             // After a failed sync, a file can look complete although the disk does not have it.

@@ -40,8 +40,8 @@ pub(super) struct Writer {
     pub(super) unrecorded_deletions: BTreeSet<ObjectName>,
     /// What explains those deletions to other copies.
     pub(super) unrecorded_facts: Vec<Fact>,
-    /// The files of deleted objects that no removal names, and that an audit could not rename. After a restart, the older journal in
-    /// the copy's directory names them again, so it is not rewritten meanwhile.
+    /// The files of deleted objects that an older disk has brought back, and that an audit could not rename. After a restart, the older
+    /// journal in the copy's directory names them again, so it is not rewritten meanwhile.
     pub(super) hidden_files: BTreeMap<ObjectName, Entry>,
     /// The last one that this process has made.
     pub(super) last_position: Option<Position>,

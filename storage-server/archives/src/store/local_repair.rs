@@ -74,10 +74,7 @@ impl ArchiveStore {
             if !copy.lacks_hash(&damaged.name()) {
                 return Ok(Vec::new());
             }
-            let open = |twin: Object<'_>| {
-                ObjectReader::open_as(&*copy.folder, ObjectInfo { name: twin.name(), size: twin.entry.size, hash: Hash::ZERO })
-            };
-            Ok(copy.catalogue().with_key(damaged.key).flat_map(open).collect())
+            Ok(open_twins(copy, damaged.key, |twin| Some(twin.entry.info_or_zero(twin.name()))))
         };
         for reader in self.in_copy(copy, open).await? {
             let Some(entry) = self.entry_if_contents_have(damaged.key.id, reader).await? else { continue };
@@ -129,9 +126,8 @@ impl ArchiveStore {
             let Some(lacking) = copy.state.get(&damaged.name()).filter(|_| copy.is_damaged(&damaged.name())) else {
                 return Ok(Vec::new());
             };
-            let may_have_it = |twin: &Object<'_>| !copy.is_damaged(&twin.name()) && !twin.entry.contradicts(lacking);
-            let open = |twin: Object<'_>| ObjectReader::open_as(&*copy.folder, lacking.info(twin.name())?).ok();
-            Ok(copy.catalogue().with_key(damaged.key).filter(may_have_it).filter_map(open).collect())
+            let may_have_it = |twin: Object<'_>| !copy.is_damaged(&twin.name()) && !twin.entry.contradicts(lacking);
+            Ok(open_twins(copy, damaged.key, |twin| lacking.info(twin.name()).filter(|_| may_have_it(twin))))
         };
         for reader in self.in_copy(copy, open).await? {
             let object = ObjectInfo { name: name.clone(), ..reader.info.clone() };
@@ -155,6 +151,12 @@ impl ArchiveStore {
         }
         self.commit(upload).await.map(|()| true)
     }
+}
+
+/// Opens the files with a key for which `expected` names contents, whatever their headers say.
+fn open_twins(copy: &LockedCopy<'_>, key: ObjectKey, expected: impl Fn(Object<'_>) -> Option<ObjectInfo>) -> Vec<ObjectReader> {
+    let twins = copy.catalogue().with_key(key).filter_map(expected);
+    twins.flat_map(|object| ObjectReader::open_as(&*copy.folder, object)).collect()
 }
 
 fn open_damaged(copy: &LockedCopy<'_>, name: ObjectName) -> Option<ObjectReader> {

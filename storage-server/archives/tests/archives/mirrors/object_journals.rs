@@ -332,7 +332,7 @@ async fn deleted_object_that_cannot_be_renamed_blocks_no_other() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn hidden_file_gets_no_removal_that_a_mirror_could_take_as_a_proof() {
+async fn hidden_file_gets_no_removal() {
     let mut home = with_files_of_forgotten_deletions().await;
     fs::create_dir(home.disk.path(&format!("{}/lost.first", HOME.copy))).unwrap();
     let duplicate = home.disk.mirrors.path().join(HOME.copy.to_string());
