@@ -85,6 +85,12 @@ pub trait FaultContext {
     /// Reports whether faults within the last `within_ms` milliseconds may have kept the heartbeats of a process from the leader.
     fn may_miss_heartbeats(&self, process: &str, within_ms: u64) -> bool;
 
+    /// Reports whether a fault has taken an authority node of this machine out of service within the last `within_ms` milliseconds,
+    /// until operators have repaired it.
+    fn has_replaced_node(&self, _host: &str, _within_ms: u64) -> bool {
+        false
+    }
+
     /// Reports whether the system disk of the process's machine has failed recently, or the process has lost its data. A node may
     /// then stop and stay down, and the projection of a server may differ. Disks for archives do not stop a process.
     fn lost_disk_or_data(&self, process: &str) -> bool;

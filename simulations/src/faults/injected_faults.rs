@@ -128,10 +128,8 @@ impl FaultContext for InjectedFaults<'_> {
             FaultKind::FaultyCalls { host: affected_host, effect, .. } => {
                 self.is_on_path(host, affected_host) && self.can_silence(*effect)
             }
-            // These wait for a join, and then stop a node at once. It can be the only one that the server has learned of.
-            FaultKind::RetiredNode { .. } | FaultKind::NodeDataLoss { .. } | FaultKind::DamagedLogTail { .. } => {
-                self.may_have_one_voter()
-            }
+            // These affect only a server that knows no other node.
+            FaultKind::RetiredNode { .. } | FaultKind::NodeDataLoss { .. } | FaultKind::DamagedLogTail { .. } => false,
             // These do not affect servers: other nodes remain, or there was no leader yet.
             FaultKind::LateNode { .. } | FaultKind::NonVotingNode { .. } | FaultKind::PreferredLeader { .. } => false,
             FaultKind::ClockJump { .. } | FaultKind::ClockDrift { .. } => false,
@@ -155,6 +153,15 @@ impl FaultContext for InjectedFaults<'_> {
             | FaultKind::ReadOnlyDisk { .. }
             | FaultKind::PulledDisk { .. }
             | FaultKind::SwappedDisks { .. } => false,
+        })
+    }
+
+    fn has_replaced_node(&self, host: &str, within_ms: u64) -> bool {
+        self.fault_log.occurred(within_ms, |kind| match kind {
+            FaultKind::RetiredNode { process }
+            | FaultKind::NodeDataLoss { process, .. }
+            | FaultKind::DamagedLogTail { process } => self.host_of(process) == host,
+            _ => false,
         })
     }
 

@@ -2,7 +2,8 @@
 //! a change of leader or a pause of the authority. A server with a working disk has the correct projection. A store point with a
 //! working disk is never reported as unusable, whatever happens to other disks.
 
-use bursar_domain::{Event, ObjectRef, Revision, StorePointId, alert, cluster, server, store_point};
+use bursar_domain::encoding::decode;
+use bursar_domain::{Event, ObjectRef, Projection, Revision, ServerId, StorePointId, alert, cluster, server, store_point};
 use tokio::time::Instant;
 
 use super::{FaultContext, InvariantViolation, Journals, broken};
@@ -50,7 +51,9 @@ impl Alarms {
                 Event::Cluster(cluster::Event::EpochStarted { .. }) => self.is_in_former_epoch = false,
                 Event::Server(server::Event::WentOffline { server }) => {
                     let within_ms = fleet.detection_window_ms() + SLACK_MS + logged_at.elapsed().as_millis() as u64;
-                    check_silence(fleet.process_of(*server), within_ms, record.revision, fault_context)?;
+                    if !has_lost_all_known_nodes(fleet, *server, within_ms, fault_context) {
+                        check_silence(fleet.process_of(*server), within_ms, record.revision, fault_context)?;
+                    }
                 }
                 Event::StorePoint(store_point::Event::Reported {
                     store_point,
@@ -72,6 +75,13 @@ impl Alarms {
         }
         Ok(())
     }
+}
+
+/// A node can be replaced just after another one has joined, and before a server has learned of that.
+fn has_lost_all_known_nodes(fleet: &Fleet, server: ServerId, within_ms: u64, fault_context: &dyn FaultContext) -> bool {
+    let Ok(Some(saved)) = fleet.stored_projection(server) else { return false };
+    let Ok(known) = decode::<Projection>(&saved.projection) else { return false };
+    known.authority.values().all(|node| fault_context.has_replaced_node(node.control.host(), within_ms))
 }
 
 fn check_silence(

@@ -158,6 +158,7 @@ impl Fleet {
         if simulation.elapsed() >= simulation.plan.duration() || node.id() == 0 {
             return Ok(());
         }
+        let _active_fault = simulation.fault_log.begin(&due_fault.fault.kind);
         host.disable(process);
         sleep(STOP_DELAY).await;
         lock(&node.lifecycle).has_damaged_log = true;
