@@ -3,14 +3,17 @@
 //! | module | contents |
 //! |---|---|
 //! | [`invariants`], [`invariant_violation`] | the invariants of the fleet, and the result of a failed check |
+//! | [`model`], `exemptions` | what a repository must show, and what a fault excuses for a time |
 //! | [`history`] | checks the responses that clients have received |
 //! | [`panics`], [`secrets`] | find unexpected panics and leaked secrets |
 //! | [`coverage`], [`variants`] | what runs have exercised, and what can be exercised |
 
 pub mod coverage;
+pub(crate) mod exemptions;
 pub mod history;
 pub mod invariant_violation;
 pub mod invariants;
+pub mod model;
 pub mod panics;
 pub mod secrets;
 pub mod variants;

@@ -5,10 +5,11 @@
 //! | [`nemesis`] | injects the faults of the plan. Read it first |
 //! | [`call_faults`], [`points`] | faults within processes: of single calls, and at named code points |
 //! | [`fault_log`] | the faults so far |
-//! | [`injected_faults`] | decides which observations these faults explain |
+//! | [`injected_faults`], `wrong_clocks` | decide which observations these faults explain |
 
 pub mod call_faults;
 pub mod fault_log;
 pub mod injected_faults;
 pub mod nemesis;
 pub mod points;
+pub(crate) mod wrong_clocks;

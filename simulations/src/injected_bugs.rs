@@ -85,6 +85,13 @@ pub const INJECTED_BUGS: &[InjectedBug] = &[
     bug("sequel-collector-ignores-points", "the objects of a restore point outlast the trash"),
     bug("sequel-lock-ignored", "no command ends a restore point under the lock"),
     bug("sequel-point-ends-by-one-clock", "a restore point ends only when its period is over by the clock of its server, too"),
+    bug("archive-restic-trash-expires-at-once", "deleted objects stay in the trash for its delay"),
+    bug("archive-restic-collector-ignores-delay", "the files of deleted objects stay for the delay of the trash"),
+    bug("archive-restic-rollback-keeps-objects", "a rollback takes away what was added after its time"),
+    bug("archive-restic-revocation-ignored", "a revoked credential is refused"),
+    bug("archive-restic-large-pack-unreadable", "an acknowledged pack can be read"),
+    bug("site-damaged-log-votes", "a node with a damaged end of its log elects no leader that lacks an acknowledged change"),
+    bug("user-revoked-token-reads", "a revoked token is refused"),
 ];
 
 const fn bug(name: &'static str, breaks: &'static str) -> InjectedBug {

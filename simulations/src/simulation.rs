@@ -20,7 +20,7 @@ use crate::checks::invariants::InvariantViolation;
 use crate::checks::panics;
 use crate::faults::fault_log::FaultLog;
 use crate::faults::nemesis::{self, DueFault};
-use crate::machine::clock::{HostClock, SkippedTime};
+use crate::machine::clock::HostClock;
 use crate::machine::host::Host;
 use crate::machine::network::{HostId, Internet};
 use crate::plan::{Accident, CLIENT_HOST, FaultKind, HostPlan, Operation, Plan, Side, TimeStep};
@@ -46,7 +46,6 @@ pub struct Simulation {
     pub client_host: HostId,
     /// The correct time. API clients use it.
     pub clock: HostClock,
-    pub(crate) skipped_time: SkippedTime,
     /// When the simulation began.
     pub started_at: Instant,
     /// When the plan began, after the system was set up.
@@ -214,7 +213,6 @@ impl Simulation {
             client_host,
             clock: HostClock::since(started_at),
             started_at,
-            skipped_time: SkippedTime::default(),
             plan_started_at: OnceLock::new(),
         }
     }
@@ -262,7 +260,6 @@ impl Simulation {
     }
 
     pub(crate) fn advance_clocks(&self, days: u32) {
-        self.skipped_time.skip(self.now(), days);
         self.hosts.values().map(Host::clock).chain([&self.clock]).for_each(|clock| clock.advance(days));
         self.trace.record("world", format_args!("all clocks advance by {days} days, to {}", self.now()));
     }

@@ -22,6 +22,7 @@ mod permissions;
 mod requests;
 pub mod restic;
 mod retention;
+mod revocations;
 mod servers;
 mod upgrades;
 
@@ -30,7 +31,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bursar_backup::SecretKeys;
-use bursar_domain::{Actor, Cursor, Hash, ObjectRef, RequestId, Revision, TokenId};
+use bursar_domain::{Actor, Cursor, Epoch, Hash, ObjectRef, RequestId, Revision, TokenId};
 use bursar_wire::client::{self, Client, ClientError};
 use bursar_wire::problem::Fate;
 use tokio::time::Instant;
@@ -41,7 +42,8 @@ use crate::checks::secrets::Secrets;
 use crate::system::fleet::ClientFactory;
 use crate::system::releases::Publisher;
 use backups::Device;
-use permissions::{Account, Service, Session};
+use permissions::{Account, Session, Token};
+use revocations::Revocations;
 
 pub(crate) use authority_backups::AuthorityBackup;
 pub use backups::{Acknowledged, Backups};
@@ -74,9 +76,10 @@ struct Shared {
     /// The id of each object, by its number in the plan.
     objects: Mutex<BTreeMap<u32, u64>>,
     /// The services that have a token, by the number of their client.
-    services: Mutex<BTreeMap<u32, Service>>,
+    services: Mutex<BTreeMap<u32, Token>>,
     /// The users, by their number in the plan.
     accounts: Mutex<BTreeMap<u32, Account>>,
+    revocations: Mutex<Revocations>,
     claims: Mutex<Vec<Claim>>,
     /// The codes of the problems that clients have received since the last check.
     problem_codes: Mutex<BTreeSet<String>>,
@@ -125,6 +128,7 @@ impl Workload {
             objects: Mutex::default(),
             services: Mutex::default(),
             accounts: Mutex::default(),
+            revocations: Mutex::default(),
             claims: Mutex::default(),
             problem_codes: Mutex::default(),
             backups: Mutex::default(),
@@ -164,6 +168,11 @@ impl Workload {
     /// What storage servers have acknowledged so far.
     pub fn backups(&self) -> MutexGuard<'_, Backups> {
         self.shared.backups()
+    }
+
+    /// The nodes of this epoch have stopped, and the records after `kept` may be lost.
+    pub(crate) fn end_epoch(&self, epoch: Epoch, kept: Revision) {
+        self.shared.revocations().end_epoch(epoch, kept);
     }
 
     /// Records that the cluster now runs without some of the records after `kept`.
@@ -232,8 +241,12 @@ impl Shared {
         self.objects.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn services(&self) -> MutexGuard<'_, BTreeMap<u32, Service>> {
+    fn services(&self) -> MutexGuard<'_, BTreeMap<u32, Token>> {
         self.services.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn revocations(&self) -> MutexGuard<'_, Revocations> {
+        self.revocations.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn accounts(&self) -> MutexGuard<'_, BTreeMap<u32, Account>> {

@@ -2,8 +2,8 @@
 //!
 //! Coverage is computed from the trace. It counts the injected faults by kind, data losses, failed disk operations, failed
 //! programs, call faults, events, alerts, problem codes, operations by outcome, code points that were passed or at which a process
-//! was stopped, and stages of leadership, checkpoints and snapshots. Each item has a name with its category before a dot:
-//! `fault.pause`, `event.server.added`. The lists of all items come from the enums themselves, so a new variant counts as missed
+//! was stopped, stages of leadership, checkpoints and snapshots, and used exemptions. Each item has a name with its category before a
+//! dot: `fault.pause`, `event.server.added`. The lists of all items come from the enums themselves, so a new variant counts as missed
 //! until a run exercises it, or until `simulations/uncovered.toml` gives a reason.
 //!
 //! Two features that both take effect in one run count as a pair: `pair.upgrades+archives`.
@@ -17,6 +17,7 @@ use bursar_domain::{Event, Rejection, alert};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::by_seed::{CoverageBySeed, Frequency};
+use crate::checks::exemptions::Cause;
 use crate::checks::variants;
 use crate::faults::call_faults::CallFaultEffect;
 use crate::faults::points::POINTS;
@@ -112,6 +113,7 @@ impl Coverage {
             }
             "alert" => self.count(format!("alert.{}", word())),
             "problem" => self.count(format!("problem.{}", word())),
+            "exemption" => self.count(format!("exemption.{}", snake_case(word()))),
             "sequel" => self.count(format!("sequel.{}", snake_case(word()))),
             "operation" => {
                 let (_client, action, _subject, ended, code) = (word(), word(), word(), word(), word());
@@ -225,6 +227,7 @@ fn all_items() -> BTreeSet<String> {
         named("disk_operation", &variants::of::<DiskOperation>()),
         named("program_failure", &variants::of::<ProgramFailure>()),
         named("sequel", &variants::of::<Sequel>()),
+        named("exemption", &variants::of::<Cause>()),
         named("call", &variants::of::<CallFaultEffect>()),
         named("event", &Event::kinds().collect::<Vec<_>>()),
         named("alert", &variants::of::<alert::Kind>()),

@@ -8,6 +8,7 @@ mod archives;
 mod certificates;
 mod cleanups;
 mod copies;
+mod damage;
 mod decisions;
 mod election_events;
 mod endings;
@@ -43,7 +44,7 @@ mod votes;
 use std::collections::BTreeSet;
 use std::fmt;
 
-use bursar_domain::{Revision, Timestamp};
+use bursar_domain::Revision;
 
 use crate::simulation::Simulation;
 use crate::system::fleet::Fleet;
@@ -104,18 +105,6 @@ pub trait FaultContext {
     fn both_inventories_ever_failed(&self, _process: &str, _path: &str) -> bool {
         false
     }
-
-    /// The maximum errors of the times that storage servers have recorded up to this correct time.
-    fn clock_errors_until(&self, _time: Timestamp) -> ClockErrors {
-        ClockErrors::default()
-    }
-}
-
-/// By how much a recorded time can differ from the correct one.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ClockErrors {
-    pub(crate) ahead_ms: u64,
-    pub(crate) behind_ms: u64,
 }
 
 /// The API clients whose observations are checked.
@@ -158,6 +147,8 @@ pub struct Invariants {
     retired_cas: certificates::RetiredCas,
     repository_terms: repository_terms::RepositoryTerms,
     cleanups: cleanups::Cleanups,
+    quotas: quotas::Quotas,
+    damage_reports: damage::DamageReports,
     mirrored_objects: mirrors::MirroredObjects,
     leadership: leadership::Leadership,
     /// The number of the last CA whose key was registered as a secret.
@@ -201,17 +192,13 @@ impl Invariants {
         self.refusals.check_new(&self.journals, observers.claims)?;
         if let Some(backups) = observers.backups {
             self.checks += 1;
-            let reads_disks = self.checks.is_multiple_of(DISKS_EVERY);
             // A pass soon ends what is wrong in a mirror.
             mirrors::check_validity(self.journals.state(), fleet, backups)?;
-            if reads_disks {
-                self.check_disks(fleet, backups, fault_context)?;
+            if self.checks.is_multiple_of(DISKS_EVERY) {
+                self.check_disks(fleet, backups)?;
             }
-            // Merges delete leftovers without a delay, and are exempt from quotas.
-            if !backups.has_emergencies {
-                self.cleanups.check_new(self.journals.state(), fleet)?;
-                reads_disks.then(|| quotas::check_new(self.journals.state(), fleet, backups)).transpose()?;
-            }
+            self.damage_reports.check_new(self.journals.state(), fleet, backups, fault_context)?;
+            self.cleanups.check_new(self.journals.state(), fleet)?;
         }
         let ca = self.journals.state().cluster().map(|cluster| cluster.certificates.ca());
         if std::mem::replace(&mut self.ca, ca) != ca {
@@ -222,7 +209,7 @@ impl Invariants {
 
     /// A leader can stop before its newest records are compared. A server may have carried them out, so the disks are then judged
     /// at the next check that has those records.
-    fn check_disks(&mut self, fleet: &Fleet, backups: &Backups, faults: &dyn FaultContext) -> Result<(), InvariantViolation> {
+    fn check_disks(&mut self, fleet: &Fleet, backups: &Backups) -> Result<(), InvariantViolation> {
         let state = self.journals.state();
         let is_ahead = |server| {
             let position = fleet.stored_projection(server).ok().flatten().map(|saved| saved.position);
@@ -233,7 +220,8 @@ impl Invariants {
         }
         self.mirrored_objects.check_new(state, fleet, backups)?;
         archives::check_new(state, fleet, backups)?;
-        repositories::check_new(state, fleet, &backups.repositories, faults)
+        repositories::check_new(state, fleet, backups)?;
+        self.quotas.check_new(state, fleet, backups)
     }
 
     /// Checks that the leader stays while nothing disturbs it, and is replaced in time otherwise.
@@ -244,11 +232,11 @@ impl Invariants {
     /// Starts again for a cluster that is restored or recovered, and is certain to keep only the records up to `kept`. No node of
     /// the former cluster may run.
     pub fn rewind(&mut self, kept: Revision) {
-        let Self { journals, endings, alarms, notifications, .. } = std::mem::take(self);
+        let Self { journals, endings, alarms, notifications, damage_reports, .. } = std::mem::take(self);
         let journals = journals.up_to(kept);
         // The faults that explain the alarms so far are no longer recent.
         let alarms = alarms.rewound(&journals);
-        *self = Self { journals, endings, alarms, notifications: notifications.rewound(), ..Self::default() };
+        *self = Self { journals, endings, alarms, notifications: notifications.rewound(), damage_reports, ..Self::default() };
     }
 
     /// Checks that the given processes have converged, after a time without faults. All other processes are ignored.
@@ -297,7 +285,7 @@ impl Invariants {
         fault_context: &dyn FaultContext,
     ) -> Result<(), InvariantViolation> {
         archives::check_final(self.journals.state(), fleet, backups, fault_context)?;
-        if backups.mirrors.exist { mirrors::check_final(self.journals.state(), fleet, fault_context) } else { Ok(()) }
+        if backups.mirrors.exist { mirrors::check_final(self.journals.state(), fleet, backups, fault_context) } else { Ok(()) }
     }
 
     /// Verifies everything stored on the nodes of the given processes.

@@ -1,13 +1,9 @@
 //! Decides which observations the injected faults explain, so that they are not failures of the fleet.
 
-use bursar_domain::Timestamp;
-
-use crate::checks::invariants::{ClockErrors, FaultContext};
+use crate::checks::invariants::FaultContext;
 use crate::faults::call_faults::CallFaultEffect;
 use crate::faults::fault_log::FaultLog;
-use crate::machine::clock::SkippedTime;
 use crate::plan::{FaultKind, Plan, Role};
-use crate::runtime::shim::EPOCH_SECONDS;
 use crate::simulation::Simulation;
 
 /// Longer than any run.
@@ -19,26 +15,16 @@ const STOPS_AGAIN_MS: u64 = 5_000;
 /// The number of sequential calls for a heartbeat: from the server to a node, from there to the leader, and from the leader to a
 /// majority.
 const CALLS_OF_A_HEARTBEAT: u64 = 3;
-/// A repository records a change one millisecond after the last one, if its clock shows no later time.
-const TIME_STEPS_MS: u64 = 100;
-/// No restic client works for longer, so the lasting drift of a clock counts for this time.
-const WORKLOAD_MAX_MS: u64 = 1_000_000;
-/// The ledger has a home move its times back if they are further ahead of its own.
-const CORRECTED_FROM_MS: u64 = 60_000;
 
 /// The faults of a simulation so far.
 pub struct InjectedFaults<'w> {
     plan: &'w Plan,
     fault_log: &'w FaultLog,
-    plan_began: Timestamp,
-    skipped_time: &'w SkippedTime,
 }
 
 impl<'w> InjectedFaults<'w> {
     pub fn of(simulation: &'w Simulation) -> Self {
-        let setup = simulation.started_at.elapsed().saturating_sub(simulation.elapsed());
-        let plan_began = Timestamp((EPOCH_SECONDS + setup.as_secs()) * 1_000);
-        Self { plan: &simulation.plan, fault_log: &simulation.fault_log, plan_began, skipped_time: &simulation.skipped_time }
+        Self { plan: &simulation.plan, fault_log: &simulation.fault_log }
     }
 
     fn host_of(&self, process: &str) -> &str {
@@ -68,28 +54,6 @@ impl<'w> InjectedFaults<'w> {
             2 => leaves(),
             _ => false,
         }
-    }
-
-    /// The largest errors that the clocks of the machines with this role can have had up to a time. No fault begins earlier than planned.
-    fn errors_of_clocks(&self, role: Role, until: Timestamp) -> ClockErrors {
-        let drift_ms = |ppm: i32, for_ms: u64| i64::from(ppm) * for_ms.cast_signed() / 1_000_000;
-        let until = self.skipped_time.subtract_from(until);
-        let mut errors = ClockErrors::default();
-        for (planned, _) in self.plan.processes(role) {
-            let mut steps = vec![planned.clock_offset_ms, drift_ms(planned.clock_drift_ppm, WORKLOAD_MAX_MS)];
-            for fault in self.plan.faults.iter().filter(|fault| self.plan_began.plus_ms(fault.at_ms) <= until) {
-                match &fault.kind {
-                    FaultKind::ClockJump { host, by_ms } if *host == planned.name => steps.push(*by_ms),
-                    FaultKind::ClockDrift { host, ppm } if *host == planned.name => steps.push(drift_ms(*ppm, fault.for_ms)),
-                    _ => {}
-                }
-            }
-            let ahead_ms: i64 = steps.iter().filter(|step| **step > 0).sum();
-            let behind_ms: i64 = steps.iter().filter(|step| **step < 0).sum();
-            errors.ahead_ms = errors.ahead_ms.max(ahead_ms.unsigned_abs());
-            errors.behind_ms = errors.behind_ms.max(behind_ms.unsigned_abs());
-        }
-        errors
     }
 
     /// Reports whether such calls can keep heartbeats from the leader for a whole detection window. Repeated calls arrive in
@@ -130,6 +94,8 @@ impl FaultContext for InjectedFaults<'_> {
             }
             // These affect only a server that knows no other node.
             FaultKind::RetiredNode { .. } | FaultKind::NodeDataLoss { .. } | FaultKind::DamagedLogTail { .. } => false,
+            // No node leads while it lasts.
+            FaultKind::DamagedLogOfMajority { .. } => false,
             // These do not affect servers: other nodes remain, or there was no leader yet.
             FaultKind::LateNode { .. } | FaultKind::NonVotingNode { .. } | FaultKind::PreferredLeader { .. } => false,
             FaultKind::ClockJump { .. } | FaultKind::ClockDrift { .. } => false,
@@ -197,15 +163,6 @@ impl FaultContext for InjectedFaults<'_> {
         let was_full = |path: &str| occurred(FaultKind::FullDisk { host: self.host_of(process).into(), path: path.into() });
         was_full(path) && (was_full(SYSTEM_DISK) || occurred(FaultKind::LostServer { process: process.into() }))
     }
-
-    fn clock_errors_until(&self, time: Timestamp) -> ClockErrors {
-        let of_servers = self.errors_of_clocks(Role::StorageServer, time);
-        let of_nodes = self.errors_of_clocks(Role::Authority, time);
-        let ahead_ms = of_servers.ahead_ms + TIME_STEPS_MS;
-        let ahead_of_ledger_ms = ahead_ms + of_nodes.behind_ms;
-        let correction_ms = if ahead_of_ledger_ms > CORRECTED_FROM_MS { ahead_of_ledger_ms } else { 0 };
-        ClockErrors { ahead_ms, behind_ms: of_servers.behind_ms + correction_ms + TIME_STEPS_MS }
-    }
 }
 
 #[cfg(test)]
@@ -224,12 +181,7 @@ mod tests {
         let overrides = FleetOverrides { authority_nodes: Some(3), storage_servers: Some(20), tls: None };
         let (plan, fault_log) = (Plan::of_seed_as(7, overrides), FaultLog::default());
         let _active_fault = fault_log.begin(&kind);
-        check(&InjectedFaults {
-            plan: &plan,
-            fault_log: &fault_log,
-            plan_began: Timestamp(0),
-            skipped_time: &SkippedTime::default(),
-        })
+        check(&InjectedFaults { plan: &plan, fault_log: &fault_log })
     }
 
     fn is_silenced_by(kind: FaultKind) -> bool {

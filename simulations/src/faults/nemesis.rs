@@ -160,6 +160,7 @@ fn inject<'w>(
         | FaultKind::LateNode { .. }
         | FaultKind::NonVotingNode { .. }
         | FaultKind::DamagedLogTail { .. }
+        | FaultKind::DamagedLogOfMajority { .. }
         | FaultKind::PreferredLeader { .. } => unreachable!("operators repair these"),
         FaultKind::PowerLossAtSync { host, .. } | FaultKind::CrashAtPoint { host, crash: Crash::PowerLoss, .. } => {
             undo_with(|| simulation.host(host).power_on())

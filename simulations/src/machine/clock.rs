@@ -1,10 +1,8 @@
 //! Wall clocks of the machines, which can jump and drift.
 
-use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bursar_domain::{Timestamp, archive::DAY_MS};
 use bursar_net::WallClock;
 use tokio::time::Instant;
 
@@ -109,26 +107,6 @@ impl WallClock for HostClock {
     }
 }
 
-/// The periods by which all clocks have [advanced](HostClock::advance), the earliest first.
-#[derive(Default)]
-pub(crate) struct SkippedTime(Mutex<Vec<Range<Timestamp>>>);
-
-impl SkippedTime {
-    pub(crate) fn skip(&self, from: Timestamp, days: u32) {
-        self.periods().push(from..from.plus_ms(u64::from(days) * DAY_MS));
-    }
-
-    /// What a correct time would be if no days had been skipped.
-    pub(crate) fn subtract_from(&self, time: Timestamp) -> Timestamp {
-        let skipped_ms: u64 = self.periods().iter().map(|period| time.min(period.end).since_ms(period.start)).sum();
-        Timestamp(time.0 - skipped_ms)
-    }
-
-    fn periods(&self) -> MutexGuard<'_, Vec<Range<Timestamp>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use tokio::time::sleep;
@@ -155,15 +133,6 @@ mod tests {
         assert_eq!(clock.now_unix_ms(), EPOCH_MS + 3_590_000 + 7_200_000);
         clock.correct(begun);
         assert_eq!(clock.now_unix_ms(), EPOCH_MS + 3 * 3_600_000);
-    }
-
-    #[test]
-    fn only_the_days_before_a_time_are_subtracted() {
-        let skipped = SkippedTime::default();
-        skipped.skip(Timestamp(100), 1);
-        skipped.skip(Timestamp(DAY_MS + 200), 2);
-        let times = [50, 5_000, DAY_MS + 150, 3 * DAY_MS + 250];
-        assert_eq!(times.map(|time| skipped.subtract_from(Timestamp(time)).0), [50, 100, 150, 250]);
     }
 
     #[tokio::test(start_paused = true)]

@@ -194,6 +194,7 @@ impl Plan {
             | FaultKind::LateNode { process }
             | FaultKind::NonVotingNode { process }
             | FaultKind::DamagedLogTail { process }
+            | FaultKind::DamagedLogOfMajority { process }
             | FaultKind::DamagedRelease { process }
             | FaultKind::PreferredLeader { process }
                 if !has_role(process, Role::Authority) =>
@@ -208,7 +209,9 @@ impl Plan {
             {
                 refuse!("{process:?} founds the cluster and cannot join late: choose another node")
             }
-            FaultKind::NodeDataLoss { process, .. } | FaultKind::DamagedLogTail { process }
+            FaultKind::NodeDataLoss { process, .. }
+            | FaultKind::DamagedLogTail { process }
+            | FaultKind::DamagedLogOfMajority { process }
                 if self.initial_nodes() < NODES_MIN =>
             {
                 refuse!(

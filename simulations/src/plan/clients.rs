@@ -15,7 +15,7 @@ pub const REPOSITORY_OPERATOR: u32 = 5;
 pub const CLUSTER_OPERATOR: u32 = 6;
 pub const BACKUP_OPERATOR: u32 = 7;
 pub const HOUSEKEEPER: u32 = 8;
-/// Follows the events with the tokens of services.
+/// Follows the events with the tokens of services, and tries revoked tokens and credentials.
 pub const SERVICE_FOLLOWER: u32 = 9;
 /// Devices with tickets.
 pub const DEVICES: Range<u32> = 10..16;

@@ -131,6 +131,9 @@ pub enum FaultKind {
     /// One copy of a mirrored archive loses an object that the other one has. `choice` selects the object and the bit, and wraps
     /// around. Nothing happens if there is no such object.
     DamagedCopy { side: Side, accident: Accident, choice: u64 },
+    /// Like `DamagedLogTail`, for a write that only a bare majority has. The other nodes with that write are down until the end,
+    /// while those without it and the damaged one could elect a leader.
+    DamagedLogOfMajority { process: String },
 }
 
 /// One of the two copies of a mirrored archive.
@@ -193,7 +196,8 @@ impl FaultKind {
     /// Reports whether operators repair the fault. It then lasts until they have.
     pub const fn is_repaired_by_operators(&self) -> bool {
         let replaces = matches!(self, Self::NodeDataLoss { .. } | Self::RetiredNode { .. } | Self::LostServer { .. });
-        replaces || self.joining_node().is_some() || matches!(self, Self::DamagedLogTail { .. } | Self::PreferredLeader { .. })
+        let damages_log = matches!(self, Self::DamagedLogTail { .. } | Self::DamagedLogOfMajority { .. });
+        replaces || damages_log || self.joining_node().is_some() || matches!(self, Self::PreferredLeader { .. })
     }
 
     /// The process of the authority node that joins by this fault, and not during the setup.
@@ -227,6 +231,7 @@ impl FaultKind {
             | FaultKind::LateNode { process }
             | FaultKind::NonVotingNode { process }
             | FaultKind::DamagedLogTail { process }
+            | FaultKind::DamagedLogOfMajority { process }
             | FaultKind::DamagedRelease { process }
             | FaultKind::PreferredLeader { process }
             | FaultKind::BrokenProgram { process, .. } => Named { process: Some(process), ..Named::default() },

@@ -173,7 +173,7 @@ pub enum Action {
     WithdrawRelease,
     /// Follow the events for a few seconds with the token of this service.
     FollowAsService,
-    /// Issue a credential that may only append, or only restore if the number is odd. Try to delete a snapshot with it.
+    /// Issue a credential that may only append, or only restore if the number is odd. Try what it does not allow.
     DeleteWithoutAccess,
     /// Preview a dangerous change. The number selects it and its object, and wraps around.
     TryDryRun,
@@ -183,6 +183,10 @@ pub enum Action {
     StartMirroring,
     /// End the mirroring.
     StopMirroring,
+    /// Restore the state that a repository had this many milliseconds ago. The number also selects the repository.
+    RestorePast,
+    /// Send a request with a revoked token, session or credential of restic. The number selects it, and wraps around.
+    UseRevoked,
 }
 
 impl Action {
@@ -211,11 +215,12 @@ impl Action {
                 | Self::PurgeArchive
                 | Self::DoChore
                 | Self::DeleteWithoutAccess
+                | Self::RestorePast
         )
     }
 
     pub fn needs_repositories(self) -> bool {
-        (Self::BackUp..=Self::ReleaseTrash).contains(&self) || self == Self::DeleteWithoutAccess
+        (Self::BackUp..=Self::ReleaseTrash).contains(&self) || matches!(self, Self::DeleteWithoutAccess | Self::RestorePast)
     }
 }
 

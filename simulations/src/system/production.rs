@@ -24,12 +24,13 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use self::emergencies::Devices;
+use crate::checks::exemptions::Exemption;
 use crate::checks::history::{Limits, SearchResults};
 use crate::checks::invariants::{Epochs, InvariantViolation, Invariants, Observers};
 use crate::faults::injected_faults::InjectedFaults;
 use crate::faults::nemesis::DueFault;
 use crate::machine::network::HostId;
-use crate::plan::clients::{BACKUP_OPERATOR, PROBE};
+use crate::plan::clients::{BACKUP_OPERATOR, PROBE, SERVICE_FOLLOWER};
 use crate::plan::{Accident, Action, Fault, FaultKind, Operation, Side};
 use crate::simulation::{CHECK_INTERVAL, Simulation, SystemUnderTest};
 use crate::system::fleet::{AuthorityNode, ClientCredentials, Fleet};
@@ -147,7 +148,7 @@ impl Production {
             FaultKind::LateNode { process } | FaultKind::NonVotingNode { process } => {
                 fleet.join_late(&self.operator(process), process, due_fault).await
             }
-            FaultKind::DamagedLogTail { process } => {
+            FaultKind::DamagedLogTail { process } | FaultKind::DamagedLogOfMajority { process } => {
                 fleet.damage_log_tail(simulation, &self.operator(process), process, duration, due_fault).await
             }
             FaultKind::PreferredLeader { process } => fleet.prefer_as_leader(&self.operator(process), process, due_fault).await,
@@ -210,6 +211,13 @@ impl Production {
             }
             self.check_during(simulation, POLL_INTERVAL).await?;
         }
+    }
+
+    /// Tries each token, session and credential that was revoked. The fleet must have converged.
+    async fn try_revoked(&self, simulation: &Simulation) -> Result<(), InvariantViolation> {
+        let worker = self.special_worker(simulation, SERVICE_FOLLOWER);
+        self.checking(simulation, async { worker.lock().await.use_all_revoked().await }).await?;
+        self.check_new(simulation)
     }
 
     fn has_unread_records(&self) -> bool {
@@ -336,6 +344,9 @@ impl SystemUnderTest for Production {
         for code in self.workload.get().map(Workload::take_problem_codes).unwrap_or_default() {
             simulation.trace.record("problem", format_args!("{code}"));
         }
+        for Exemption { device, cause } in backups.iter().flat_map(|backups| backups.exemptions.take_first_uses()) {
+            simulation.trace.record("exemption", format_args!("{cause:?} for {device}"));
+        }
         checked?;
         invariants.check_leadership(self.fleet(), simulation)?;
         self.check_claims_and_epochs(simulation, &claims)
@@ -401,6 +412,7 @@ impl SystemUnderTest for Production {
             self.check_during(simulation, window + STABLE_FOR).await?;
             self.wait_for_notifications(simulation).await?;
             self.wait_for_convergence(simulation, core).await?;
+            self.try_revoked(simulation).await?;
         }
         self.invariants().verify(self.fleet(), core)
     }

@@ -5,7 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bursar_archives::{ArchiveClient, ClientError as ArchiveError, Endpoint};
-use bursar_domain::{ArchiveId, Hash, Revision, ServerId};
+use bursar_domain::archive::{Archive, Location};
+use bursar_domain::{ArchiveId, DeviceId, Hash, Revision, ServerId, State, StorePointId, Timestamp, archive_move};
 use bursar_net::ClusterId;
 use bursar_protocol::{ArchiveRefusalCode, ByteRange, ObjectInfo, ObjectName, SignedTicket};
 use bursar_wire::archives::{ArchiveTicket, RequestDeviceTicket, RequestTicket, TicketAccess};
@@ -17,6 +18,7 @@ use super::mirrors::Mirrors;
 use super::moves::DESTINATION;
 use super::restic::Repository;
 use super::{OperationOutcome, Worker, cursor_of};
+use crate::checks::exemptions::{Cause, Exemptions};
 use crate::runtime::random::RandomStreams;
 
 /// What the storage servers have acknowledged.
@@ -33,12 +35,55 @@ pub struct Backups {
     /// The first read that returned other bytes than were put.
     pub wrong_read: Option<String>,
     pub repositories: Vec<Repository>,
-    /// Whether emergencies have begun, or a disk was abandoned. The ledger may then name a home that lacks objects, until operators
-    /// have adopted all copies.
-    pub(crate) has_emergencies: bool,
+    /// The devices of both formats whose requests it knows.
+    pub(crate) devices: BTreeSet<DeviceId>,
+    pub(crate) exemptions: Exemptions,
     /// Whether the restic devices were added at a feature level at which no rotation changes their files.
     pub(crate) keeps_device_files: bool,
     pub(crate) mirrors: Mirrors,
+}
+
+impl Backups {
+    /// The stored archives of its devices, with their mirrors.
+    pub(crate) fn archives<'s>(&self, state: &'s State) -> impl Iterator<Item = &'s Archive> {
+        state.archives().iter().map(|row| &**row).filter(|row| row.status.is_stored() && self.devices.contains(&row.device))
+    }
+
+    /// `cause` is for the homes on the store point.
+    pub(crate) fn expect_loss_of_disk(&mut self, state: &State, store_point: StorePointId, cause: Cause) {
+        for archive in state.archives().iter().filter(|row| row.home.store_point == store_point) {
+            self.exemptions.grant(archive.device, if archive.is_mirror() { Cause::LostMirror } else { cause });
+        }
+    }
+
+    /// The ledger returns from the state `lost` to `kept`. It then merges each leftover, because it cannot know what that has served.
+    /// Events after `lost` can have placed an archive, or ended its move.
+    pub(crate) fn expect_loss_of_history(&mut self, lost: &State, kept: &State) {
+        for device in &self.devices {
+            let homes = homes_at_rest(kept, *device);
+            if homes.as_ref().is_none_or(Vec::is_empty) || homes != homes_at_rest(lost, *device) {
+                self.exemptions.grant(*device, Cause::LostHistory);
+            }
+        }
+    }
+
+    /// All copies are merged, and the mirrors have caught up.
+    pub(crate) fn end_exemptions(&mut self, now: Timestamp) {
+        let with_former_objects = self.exemptions.end();
+        self.objects.retain(|_, object| object.stored.is_some() || !with_former_objects.contains(&object.device));
+        for repository in self.repositories.iter_mut().filter(|repository| with_former_objects.contains(&repository.device)) {
+            repository.bounds.allow_all_objects(now);
+        }
+    }
+}
+
+/// Those of the archive of a device and of its mirror. `None` if one of them is not stored, moves, or has a leftover.
+fn homes_at_rest(state: &State, device: DeviceId) -> Option<Vec<Location>> {
+    let is_at_rest = |archive: &Archive| {
+        archive.status.is_stored() && archive.moving.is_none() && archive_move::with_leftover(state, archive.id).next().is_none()
+    };
+    let archives = state.archives().iter().filter(|archive| archive.device == device);
+    archives.map(|archive| is_at_rest(archive).then_some(archive.home)).collect()
 }
 
 /// The last acknowledged change of an object.
@@ -48,10 +93,12 @@ pub struct Acknowledged {
     pub since: Revision,
     /// The hash and the contents, or `None` after a deletion.
     pub stored: Option<(Hash, Bytes)>,
+    /// Its archive can get another ID after a loss of history.
+    pub(crate) device: DeviceId,
 }
 
 pub(super) struct Device {
-    id: u64,
+    id: DeviceId,
     /// Sends the secret of the device.
     client: Client,
     ticket: Option<Ticket>,
@@ -78,6 +125,8 @@ impl Worker {
             return Err(format!("setting the enrollment key: {outcome}"));
         }
         let (id, client) = self.enroll(self.number).await.map_err(|error| error.to_string())?;
+        let id = DeviceId(id);
+        self.shared.backups().devices.insert(id);
         self.device = Some(Device { id, client, ticket: None, old_ticket: None, objects: Vec::new(), puts: 0 });
         Ok(())
     }
@@ -115,7 +164,7 @@ impl Worker {
         self.shared.backups().deletions.insert(key.clone());
         let deleted = async { self.connect(&ticket).await?.delete(&key.1).await }.await;
         let after = match &deleted {
-            Ok(()) => Some(Acknowledged { since: ticket.revision, stored: None }),
+            Ok(()) => Some(Acknowledged { since: ticket.revision, stored: None, device: self.device()?.id }),
             Err(error) if error.code() == Some(ArchiveRefusalCode::ArchiveMoving) => before,
             Err(_) => None,
         };
@@ -124,14 +173,15 @@ impl Worker {
     }
 
     pub(super) async fn act_on_device(&mut self, action: &str) -> Result<(), OperationOutcome> {
-        let id = self.device()?.id;
+        let id = self.device()?.id.0;
         self.act(&format!("devices/{id}/{action}")).await
     }
 
     /// The operator accepts the loss of all objects in the archive, unless the request is refused.
     pub(super) async fn purge_archive(&mut self) -> Result<(), OperationOutcome> {
         let (archive, ..) = *self.device()?.objects.last().ok_or(OperationOutcome::Skipped)?;
-        let purged: Vec<_> = self.shared.backups().objects.extract_if(.., |(id, _), _| *id == archive).collect();
+        let device = self.device()?.id;
+        let purged: Vec<_> = self.shared.backups().objects.extract_if(.., |_, object| object.device == device).collect();
         let result = self.act(&format!("archives/{}/purge", archive.0)).await;
         if matches!(result, Err(OperationOutcome::Refused(_))) {
             self.shared.backups().objects.extend(purged);
@@ -143,10 +193,23 @@ impl Worker {
         result
     }
 
+    /// Has the home read the objects of a damaged archive again, which it could not read while its disk failed.
+    pub(crate) async fn verify_archive(&self, archive: ArchiveId) -> Result<(), OperationOutcome> {
+        let request = RequestTicket { access: TicketAccess::Verify, consistency: Consistency::default() };
+        let response = self.client.post(&format!("archives/{}/tickets", archive.0), &request, Change::default()).await;
+        let ticket = self.ticket_in(response)?;
+        let listing = async { self.connect(&ticket).await?.list().await }.await.map_err(|error| outcome_of(&error))?;
+        for name in listing.objects.into_iter().map(|object| object.name).chain(listing.unreadable) {
+            let _damaged_until_its_repair = async { self.connect(&ticket).await?.verify(&name).await }.await;
+        }
+        Ok(())
+    }
+
     async fn put_with(&mut self, ticket: &Ticket, bytes: u32) -> Result<(), ArchiveError> {
         let device = self.device.as_mut().expect("it has a ticket");
         device.puts += 1;
         let name = format!("device-{}-put-{}", self.number, device.puts);
+        let device = device.id;
         let mut contents = vec![0; bytes as usize];
         RandomStreams::of_seed(0).stream(&name).fill(&mut contents);
         let (name, contents) = (ObjectName::parse(&name).expect("a short name in lower case"), Bytes::from(contents));
@@ -155,7 +218,7 @@ impl Worker {
         if self.shared.backups().purged.contains(&ticket.archive) {
             return Ok(());
         }
-        let acknowledged = Acknowledged { since: ticket.revision, stored: Some((object.hash, contents.clone())) };
+        let acknowledged = Acknowledged { since: ticket.revision, stored: Some((object.hash, contents.clone())), device };
         self.shared.backups().objects.insert((ticket.archive, name.clone()), acknowledged);
         self.device.as_mut().expect("it has a ticket").objects.push((ticket.archive, name, contents));
         Ok(())

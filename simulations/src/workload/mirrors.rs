@@ -20,8 +20,6 @@ pub(crate) struct Mirrors {
     pub exist: bool,
     /// The objects of devices that a fault has damaged in their mirror, while the source had them.
     pub damaged: BTreeSet<ObjectName>,
-    /// From the loss of a disk with mirrors until they have caught up.
-    pub are_harmed: bool,
 }
 
 impl Worker {

@@ -8,7 +8,6 @@
 
 use std::time::Duration;
 
-use bursar_wire::Password;
 use bursar_wire::access::GrantRequest;
 use bursar_wire::client::Client;
 use bursar_wire::destinations::{CreateDestination, Destination, EditDestination};
@@ -19,6 +18,7 @@ use bursar_wire::session::{ChangePassword, SignIn, StartedSession};
 use bursar_wire::sites::EditSite;
 use bursar_wire::tokens::{IssueToken, IssuedToken};
 use bursar_wire::users::{CreateUser, EditUser, User};
+use bursar_wire::{Password, Secret};
 use tokio::time::{Instant, timeout_at};
 
 use super::{IN_USE, OperationOutcome, Worker};
@@ -36,10 +36,11 @@ const OTHER_ROLES: u64 = 5;
 
 const FOLLOWED_FOR: Duration = Duration::from_secs(3);
 
-/// A service with its token.
+/// The token of a service or of a user.
 #[derive(Clone)]
-pub(super) struct Service {
-    token: u64,
+pub(super) struct Token {
+    id: u64,
+    secret: Secret,
     client: Client,
 }
 
@@ -50,6 +51,8 @@ pub(super) struct Account {
     name: String,
     /// The last password that was set, as far as the clients know.
     password: Password,
+    /// The secrets of its sessions.
+    sessions: Vec<Secret>,
 }
 
 /// A session of a user.
@@ -81,12 +84,12 @@ impl Worker {
             Err(outcome) => return outcome,
         };
         self.shared.secrets.text("the token of a service", issued.secret.expose(), &[]);
-        let client = self.clients.client_with(Some(issued.secret));
+        let client = self.clients.client_with(Some(issued.secret.clone()));
         // Each service starts with another node.
         client.start_with(&client.nodes()[service as usize % client.nodes().len()]);
-        let previous = self.shared.services().insert(service, Service { token: issued.id, client });
-        if let Some(Service { token, .. }) = previous {
-            self.delete(&format!("tokens/{token}")).await;
+        let previous = self.shared.services().insert(service, Token { id: issued.id, secret: issued.secret, client });
+        if let Some(token) = previous {
+            self.revoke_with(&self.client.clone(), token).await;
         }
         OperationOutcome::Done
     }
@@ -113,8 +116,8 @@ impl Worker {
             return outcome;
         }
         let holder = self.shared.services().remove(&service);
-        if let Some(Service { token, .. }) = holder {
-            self.delete(&format!("tokens/{token}")).await;
+        if let Some(token) = holder {
+            self.revoke_with(&self.client.clone(), token).await;
         }
         self.delete(&path).await
     }
@@ -127,7 +130,7 @@ impl Worker {
 
     /// Sends a command with the token of the service that has the number of this client.
     pub(super) async fn use_service_token(&mut self, subject: u32) -> OperationOutcome {
-        let Some(Service { client, .. }) = self.shared.services().get(&self.number).cloned() else {
+        let Some(Token { client, .. }) = self.shared.services().get(&self.number).cloned() else {
             return OperationOutcome::Skipped;
         };
         self.send_limited(&client, subject).await
@@ -136,7 +139,7 @@ impl Worker {
     /// Follows the events for a while as a service. `scopes-enforced`: one without rights for the whole fleet gets none about
     /// storage servers, which all belong to another destination.
     pub(super) async fn follow_as_service(&self, service: u32) -> OperationOutcome {
-        let Some(Service { client, .. }) = self.shared.services().get(&service).cloned() else {
+        let Some(Token { client, .. }) = self.shared.services().get(&service).cloned() else {
             return OperationOutcome::Skipped;
         };
         let GrantRequest { site, destination, .. } = grant(OPERATOR, service);
@@ -185,7 +188,7 @@ impl Worker {
         let body = CreateUser { name: name.clone(), email: None, password: Some(password.clone()), grants, enabled: true };
         match self.create_object::<User>("users", &body).await {
             Ok(User { id, .. }) => {
-                self.shared.accounts().insert(subject, Account { id, name, password });
+                self.shared.accounts().insert(subject, Account { id, name, password, sessions: Vec::new() });
                 OperationOutcome::Done
             }
             Err(outcome) => outcome,
@@ -204,10 +207,13 @@ impl Worker {
     }
 
     pub(super) async fn change_password(&mut self, subject: u32) -> OperationOutcome {
-        let Some(Account { id, .. }) = self.account(subject) else { return OperationOutcome::Skipped };
+        let Some(Account { id, sessions, .. }) = self.account(subject) else { return OperationOutcome::Skipped };
         let password = self.next_password();
         let body = EditUser { password: Some(password.clone()), ..EditUser::default() };
-        let outcome = self.edit_user(subject, body).await;
+        let change = self.next_change();
+        let response = self.client.patch(&format!("users/{id}"), &body, change).await;
+        self.note_revocation(sessions, &response);
+        let outcome = self.outcome_of(response);
         self.record_password(subject, id, password, &outcome);
         outcome
     }
@@ -219,13 +225,16 @@ impl Worker {
 
     pub(super) async fn remove_user(&mut self, subject: u32) -> OperationOutcome {
         let removed = self.shared.accounts().remove(&subject);
-        let Some(Account { id, .. }) = removed else { return OperationOutcome::Skipped };
-        self.delete(&format!("users/{id}")).await
+        let Some(Account { id, sessions, .. }) = removed else { return OperationOutcome::Skipped };
+        let change = self.next_change();
+        let response = self.client.delete(&format!("users/{id}"), change).await;
+        self.note_revocation(sessions, &response);
+        self.outcome_of(response)
     }
 
     /// Signs in as a user. The previous session of this client stays valid, but is not used any more.
     pub(super) async fn sign_in(&mut self, subject: u32) -> OperationOutcome {
-        let Some(Account { name, password, .. }) = self.account(subject) else { return OperationOutcome::Skipped };
+        let Some(Account { id, name, password, .. }) = self.account(subject) else { return OperationOutcome::Skipped };
         let body = SignIn { user: name, password, cookie: false };
         let unauthenticated = self.clients.client_with(None);
         let started: StartedSession = match self.create_object_with(&unauthenticated, "session", &body).await {
@@ -234,6 +243,9 @@ impl Worker {
         };
         let secret = started.secret.expect("without a cookie, the response contains the secret");
         self.shared.secrets.text("the secret of a session", secret.expose(), &[]);
+        if let Some(account) = self.shared.accounts().get_mut(&subject).filter(|account| account.id == id) {
+            account.sessions.push(secret.clone());
+        }
         self.session = Some(Session { subject, client: self.clients.client_with(Some(secret)) });
         OperationOutcome::Done
     }
@@ -258,32 +270,30 @@ impl Worker {
     pub(super) async fn use_own_token(&mut self, subject: u32) -> OperationOutcome {
         let Some(Session { client, .. }) = self.session.clone() else { return OperationOutcome::Skipped };
         let grants = (subject != 0).then(Vec::new);
-        let (token, client) = match self.issue_own_token(&client, grants).await {
-            Ok(issued) => issued,
+        let token = match self.issue_own_token(&client, grants).await {
+            Ok(token) => token,
             Err(outcome) => return outcome,
         };
+        let client = token.client.clone();
         self.send_limited(&client, 0).await;
-        if let Ok((other, _)) = self.issue_own_token(&client, None).await {
+        if let Ok(other) = self.issue_own_token(&client, None).await {
             self.revoke_with(&client, other).await;
         }
         self.revoke_with(&client, token).await
     }
 
-    /// Issues a token to the user of a client. Returns its id, and a client that uses it.
-    async fn issue_own_token(
-        &mut self,
-        client: &Client,
-        grants: Option<Vec<GrantRequest>>,
-    ) -> Result<(u64, Client), OperationOutcome> {
+    /// Issues a token to the user of a client.
+    async fn issue_own_token(&mut self, client: &Client, grants: Option<Vec<GrantRequest>>) -> Result<Token, OperationOutcome> {
         let body = IssueToken { name: self.next_name(), expires_at: None, setup_secret: None, service: false, grants };
-        let issued: IssuedToken = self.create_object_with(client, "tokens", &body).await?;
-        self.shared.secrets.text("the token of a user", issued.secret.expose(), &[]);
-        Ok((issued.id, self.clients.client_with(Some(issued.secret))))
+        let IssuedToken { id, secret, .. } = self.create_object_with(client, "tokens", &body).await?;
+        self.shared.secrets.text("the token of a user", secret.expose(), &[]);
+        Ok(Token { id, client: self.clients.client_with(Some(secret.clone())), secret })
     }
 
-    async fn revoke_with(&mut self, client: &Client, token: u64) -> OperationOutcome {
+    async fn revoke_with(&mut self, client: &Client, token: Token) -> OperationOutcome {
         let change = self.next_change();
-        let response = client.delete(&format!("tokens/{token}"), change).await;
+        let response = client.delete(&format!("tokens/{}", token.id), change).await;
+        self.note_revocation(vec![token.secret], &response);
         self.outcome_of(response)
     }
 

@@ -4,9 +4,11 @@
 
 mod acknowledged;
 mod backend;
+mod bounds;
 mod credential;
 mod operator;
-mod timeline;
+mod transport;
+mod trials;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -28,22 +30,24 @@ pub const REPOSITORIES: u32 = 2;
 /// restic waits this long between storing its lock and listing the others.
 const LOCK_DELAY: Duration = Duration::from_millis(200);
 const SMALL_PACK_BYTES_MAX: u64 = 2 << 10;
-/// A server cannot send an upload of this size again.
+/// A pack of this size has several chunks, and a server cannot send its upload again.
 const LARGE_PACK_BYTES: u64 = 34 << 10;
 
 type Attempt<T = ()> = Result<T, OperationOutcome>;
 
 impl Worker {
-    /// Starts a command on the repository of this client.
-    fn restic(&mut self, choice: u32) -> Attempt<Backend<'_>> {
+    /// Starts a command.
+    fn restic(&mut self, repository: usize, choice: u32) -> Attempt<Backend<'_>> {
         let rng = RandomStreams::of_seed(choice.into()).stream(&self.next_key());
         self.writes_sent += 1;
-        Backend::open(self, rng).ok_or(OperationOutcome::Skipped)
+        Backend::open(self, repository, rng).ok_or(OperationOutcome::Skipped)
     }
 
-    /// Runs a command of restic with its lock. `choice` decides all that is random.
+    /// Runs a command of restic on the repository of this client, with its lock. `choice` decides all that is random. A check with the
+    /// choice 0 reads all packs.
     pub(super) async fn run_restic(&mut self, action: Action, choice: u32) -> Attempt {
-        let mut restic = self.restic(choice)?;
+        let mut restic = self.restic((self.number % REPOSITORIES) as usize, choice)?;
+        restic.open_repository().await?;
         let is_exclusive = action == Action::Prune;
         let lock = restic.create(ObjectKind::Locks, BTreeSet::new(), 0);
         restic.model(|model| model.request_lock(lock, is_exclusive));
@@ -51,7 +55,7 @@ impl Worker {
             restic.lock(lock).await?;
             match action {
                 Action::Prune => restic.forget_and_prune().await,
-                Action::CheckRepository => restic.check().await,
+                Action::CheckRepository => restic.check(choice == 0).await,
                 _ => restic.back_up().await,
             }
         };
@@ -63,13 +67,34 @@ impl Worker {
 }
 
 impl Backend<'_> {
+    /// The first command creates the repository, and some later ones read its key or its configuration. Unlike restic, a command
+    /// continues without them, for instance after a rollback to the very beginning.
+    async fn open_repository(&mut self) -> Attempt {
+        if self.model(|model| !model.objects.contains_key(&ObjectKey::CONFIG)) {
+            let config = self.create(ObjectKind::Config, BTreeSet::new(), 0);
+            self.store(ObjectKind::Keys, BTreeSet::new(), 0).await?;
+            return self.put(config).await;
+        }
+        let read = match self.rng.below(4) {
+            0 => BTreeSet::from([ObjectKey::CONFIG]),
+            1 => self.list(ObjectKind::Keys).await?,
+            _ => BTreeSet::new(),
+        };
+        for key in read {
+            self.inspect(key).await?;
+        }
+        Ok(())
+    }
+
     async fn lock(&mut self, lock: ObjectKey) -> Attempt {
         self.check_locks(lock).await?;
         self.put(lock).await?;
         sleep(LOCK_DELAY).await;
         self.check_locks(lock).await?;
         let era = self.era;
-        self.model(|model| model.hold_lock(lock, era));
+        if let Some(other) = self.model(|model| model.hold_lock(lock, era)) {
+            self.report_unless_rolled_back(format!("two clients hold the conflicting {lock} and {other}"));
+        }
         Ok(())
     }
 
@@ -117,17 +142,23 @@ impl Backend<'_> {
         Ok(())
     }
 
-    /// Checks that the indexes have the packs of all snapshots, and reads those of one.
-    async fn check(&mut self) -> Attempt {
+    /// Checks that the indexes have the packs of all snapshots, and inspects those of one, or reads all.
+    async fn check(&mut self, reads_all: bool) -> Attempt {
         let (mut snapshots, era) = (self.snapshots().await?, self.era);
         snapshots.retain(|snapshot| self.model(|model| model.must_have_data(*snapshot, era)));
         let indexes = self.list(ObjectKind::Index).await?;
         if let Some(pack) = (&self.packs_of(&snapshots) - &self.packs_of(&indexes)).first() {
-            self.report(format!("a snapshot uses {pack}, which no index has"));
+            self.report_unless_rolled_back(format!("a snapshot uses {pack}, which no index has"));
         }
         self.rng.shuffle(&mut snapshots);
-        for pack in self.packs_of(snapshots.first()) {
-            self.read(pack).await?;
+        if !reads_all {
+            snapshots.truncate(1);
+        }
+        for pack in self.packs_of(&snapshots) {
+            let exists = if reads_all { self.read(pack, None).await? } else { self.inspect(pack).await? };
+            if !exists {
+                self.report_unless_rolled_back(format!("a snapshot uses {pack}, which is not found"));
+            }
         }
         Ok(())
     }

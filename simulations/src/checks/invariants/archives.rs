@@ -1,8 +1,7 @@
 //! `archives-intact`: the home of an archive has every acknowledged change, durably and at any time. So neither is a home
 //! switched before its copy is complete, nor deleted before the switch. If a fault has damaged an object there, another
 //! copy has it. `moves-finish`: without faults, each move ends, damaged homes are repaired, and only the homes remain on the disks.
-//! During emergencies, any copy may have an object, until operators have adopted all copies, and a merge may bring a deleted one
-//! back.
+//! While a device has an [exemption](crate::checks::exemptions), any copy may have its objects.
 //!
 //! The disks are read without the production code, and only what is certain to survive a power loss counts.
 
@@ -11,12 +10,13 @@ use std::path::{Path, PathBuf};
 
 use bursar_domain::archive::{Archive, CopyId, Location, Status};
 use bursar_domain::store_point::StorePoint;
-use bursar_domain::{ArchiveId, Cursor, DestinationId, Hash, State};
+use bursar_domain::{Cursor, DestinationId, DeviceId, Hash, State};
 use bursar_protocol::ObjectName;
 use bytes::Bytes;
 
 use super::copies::files_of_copy;
 use super::{FaultContext, InvariantViolation, broken};
+use crate::checks::exemptions::Cause;
 use crate::system::fleet::Fleet;
 use crate::workload::{Acknowledged, Backups, OFFSITE};
 
@@ -29,42 +29,66 @@ pub(crate) const HEADER_BYTES: u64 = 56;
 /// The entries of a directory, each file with its contents.
 pub(super) type Files = BTreeMap<String, Option<Bytes>>;
 
+/// The durable files of an archive that is no mirror. A device has two of them from a promotion in place until the failback.
+struct Home {
+    files: Files,
+    is_damage_reported: bool,
+}
+
 pub(super) fn check_new(state: &State, fleet: &Fleet, backups: &Backups) -> Result<(), InvariantViolation> {
     if let Some(detail) = &backups.wrong_read {
         return Err(broken(INTACT, detail));
     }
-    if backups.has_emergencies {
-        return check_stored(
-            backups.objects.iter(),
-            "any disk",
-            state.store_points().iter().flat_map(|row| copies_on(fleet, row)),
-        );
-    }
     let revision = state.revision();
-    let mut homes = BTreeMap::new();
-    for archive in state.archives().iter().filter(|archive| archive.status.is_stored()) {
-        let path = directory_of_copy(state, archive.home);
-        let missing = || format!("at revision {revision}, {} has no durable directory {}", archive.id, path.display());
-        let files = fleet.disks_of(archive.home.server).durable_entries(&path).ok_or_else(|| broken(INTACT, missing()))?;
-        homes.insert(archive.id, (path, files, archive.damage.is_some()));
-    }
+    let homes = homes(state, fleet, backups)?;
     // A node can issue a ticket and stop before its newest records are compared.
-    for ((archive, name), acknowledged) in backups.objects.iter().filter(|(_, acknowledged)| acknowledged.since <= revision) {
-        let homeless = || broken(INTACT, format!("at revision {revision}, {archive} with the object {name} has no home"));
-        let (path, files, is_reported) = homes.get(archive).ok_or_else(homeless)?;
-        let file = files.get(&file_of_object(name)).and_then(Option::as_ref);
-        let Err(fault) = check_object(acknowledged.stored.as_ref(), file) else { continue };
-        let detail = format!("at revision {revision}, the object {name} of {archive} {fault} in {}", path.display());
+    for (key, object) in backups.objects.iter().filter(|(_, object)| object.since <= revision) {
+        let (archive, name) = key;
+        let Err(fault) = check_homes(&homes, name, object) else { continue };
+        let detail = format!("at revision {revision}, the object {name} of {archive} {fault} in its home");
+        let is_damaged = object.stored.is_some() && backups.damaged.contains(key);
         // A drain leaves out what its source cannot read, and must report that.
-        let is_excused = backups.damaged.contains(&(*archive, name.clone())) || (*is_reported && file.is_none());
-        let Some(stored) = acknowledged.stored.as_ref().filter(|_| is_excused) else {
+        let mut own_homes = homes.get(&object.device).into_iter().flatten();
+        let is_left_out = object.stored.is_some()
+            && own_homes.any(|home| home.is_damage_reported && !home.files.contains_key(&file_of_object(name)));
+        let is_excused = backups.exemptions.excuse_if(is_damaged, object.device, Cause::DamagedFile)
+            || backups.exemptions.excuse_home(object.device)
+            || backups.exemptions.excuse_if(is_left_out, object.device, Cause::FailedDisk);
+        if !is_excused {
             return Err(broken(INTACT, detail));
-        };
-        if !is_on_any_disk(state, fleet, name, stored) {
+        }
+        if object.stored.as_ref().is_some_and(|stored| !is_on_any_disk(state, fleet, name, stored)) {
             return Err(broken(INTACT, format!("{detail}, and its last intact copy was deleted")));
         }
     }
     Ok(())
+}
+
+fn homes(state: &State, fleet: &Fleet, backups: &Backups) -> Result<BTreeMap<DeviceId, Vec<Home>>, InvariantViolation> {
+    let mut homes = BTreeMap::<_, Vec<_>>::new();
+    for archive in backups.archives(state) {
+        let path = directory_of_copy(state, archive.home);
+        let files = fleet.disks_of(archive.home.server).durable_entries(&path);
+        if files.is_none() && !backups.exemptions.excuse_any_copy(archive.device) {
+            let detail = format!("at revision {}, {} has no durable directory {}", state.revision(), archive.id, path.display());
+            return Err(broken(INTACT, detail));
+        }
+        if let Some(files) = files.filter(|_| !archive.is_mirror()) {
+            homes.entry(archive.device).or_default().push(Home { files, is_damage_reported: archive.damage.is_some() });
+        }
+    }
+    Ok(homes)
+}
+
+fn check_homes(homes: &BTreeMap<DeviceId, Vec<Home>>, name: &ObjectName, object: &Acknowledged) -> Result<(), &'static str> {
+    let mut checked = check_object(object.stored.as_ref(), None);
+    for home in homes.get(&object.device).into_iter().flatten() {
+        checked = check_object(object.stored.as_ref(), home.files.get(&file_of_object(name)).and_then(Option::as_ref));
+        if checked.is_ok() {
+            break;
+        }
+    }
+    checked
 }
 
 /// Each name is used once, in all archives.
@@ -78,25 +102,6 @@ pub(super) fn copies_on<'f>(fleet: &'f Fleet, store_point: &StorePoint) -> impl 
     let copies = disks.durable_entries(&directory).unwrap_or_default().into_keys();
     let server = store_point.server;
     copies.filter_map(move |copy| files_of_copy(fleet, server, &directory.join(copy)))
-}
-
-/// Checks that each object that was put and not deleted is intact in one of the copies, which are in `place`.
-fn check_stored<'b>(
-    objects: impl Iterator<Item = (&'b (ArchiveId, ObjectName), &'b Acknowledged)>,
-    place: &str,
-    copies: impl Iterator<Item = Files>,
-) -> Result<(), InvariantViolation> {
-    let stored = objects.filter_map(|((_, name), object)| Some((file_of_object(name), object.stored.as_ref()?)));
-    let mut missing: BTreeMap<_, _> = stored.collect();
-    if missing.is_empty() {
-        return Ok(());
-    }
-    for (name, file) in copies.flatten() {
-        if missing.get(&name).is_some_and(|stored| check_object(Some(stored), file.as_ref()).is_ok()) {
-            missing.remove(&name);
-        }
-    }
-    missing.keys().next().map_or(Ok(()), |name| Err(broken(INTACT, format!("{name} was acknowledged, but is not on {place}"))))
 }
 
 pub(super) fn is_intact(files: &Files, name: &ObjectName, stored: &(Hash, Bytes)) -> bool {
@@ -121,39 +126,24 @@ pub(super) fn check_final(
     backups: &Backups,
     fault_context: &dyn FaultContext,
 ) -> Result<(), InvariantViolation> {
-    let stays_damaged = |archive: &Archive| may_stay_damaged(state, fleet, fault_context, archive);
+    let stays_damaged = |archive: &Archive| lacks_a_deletion(state, fleet, backups, fault_context, archive);
     for row in state.moves().iter() {
-        let is_kept = state.archives().get(row.archive).is_some_and(|archive| stays_damaged(archive));
-        if row.stage.is_active() || (row.cleanup.is_some() && !is_kept) {
+        let is_kept = || state.archives().get(row.archive).is_some_and(|archive| stays_damaged(archive));
+        if row.stage.is_active() || (row.cleanup.is_some() && !is_kept()) {
             return Err(broken(FINISH, format!("{} is {:?}, with the cleanup {:?}", row.id, row.stage, row.cleanup)));
         }
     }
-    if backups.has_emergencies {
-        let objects =
-            backups.objects.iter().filter(|((id, _), _)| !state.archives().get(*id).is_some_and(|row| stays_damaged(row)));
-        let homes = state
-            .archives()
-            .iter()
-            .filter(|archive| archive.status.is_stored() && !archive.is_mirror())
-            .map(|archive| archive.home);
-        let homes = homes.filter_map(|home| fleet.disks_of(home.server).durable_entries(&directory_of_copy(state, home)));
-        check_stored(objects, "the disk of a home", homes)?;
+    let homes = homes(state, fleet, backups)?;
+    for ((archive, name), object) in backups.objects.iter().filter(|(_, object)| object.stored.is_some()) {
+        if let Err(fault) = check_homes(&homes, name, object)
+            && !backups.archives(state).any(|row| row.device == object.device && stays_damaged(row))
+        {
+            return Err(broken(FINISH, format!("the object {name} of {archive} {fault} in its home")));
+        }
     }
     for archive in
         state.archives().iter().filter(|archive| !stays_damaged(archive) && !matches!(archive.status, Status::Lost { .. }))
     {
-        let files =
-            fleet.disks_of(archive.home.server).durable_entries(&directory_of_copy(state, archive.home)).unwrap_or_default();
-        for key @ (_, name) in backups.damaged.iter().filter(|(damaged, _)| *damaged == archive.id) {
-            if backups
-                .objects
-                .get(key)
-                .and_then(|object| object.stored.as_ref())
-                .is_some_and(|stored| !is_intact(&files, name, stored))
-            {
-                return Err(broken(FINISH, format!("the object {name} of {} is not repaired", archive.id)));
-            }
-        }
         let (guid, home) = (archive.guid.to_string(), directory_of_copy(state, archive.home));
         for store_point in state.store_points().iter() {
             let (disks, path) = (fleet.disks_of(store_point.server), directory_of(store_point));
@@ -177,11 +167,17 @@ pub(super) fn check_final(
     Ok(())
 }
 
-/// An object that could not be read counts as damaged until the next scrub, and so long its leftover copies are kept.
-pub(super) fn may_stay_damaged(state: &State, fleet: &Fleet, fault_context: &dyn FaultContext, archive: &Archive) -> bool {
-    let (process, path) = (fleet.process_of(archive.home.server), store_point_of(state, archive.home).path.as_str());
-    archive.damage.is_some()
-        && (fault_context.archive_disk_ever_failed(process, path) || fault_context.both_inventories_ever_failed(process, path))
+/// If no disk had room for the record of a deletion, its object counts as missing, and the leftover copies of the archive are kept.
+pub(super) fn lacks_a_deletion(
+    state: &State,
+    fleet: &Fleet,
+    backups: &Backups,
+    faults: &dyn FaultContext,
+    archive: &Archive,
+) -> bool {
+    let process = fleet.process_of(archive.home.server);
+    let were_full = faults.both_inventories_ever_failed(process, store_point_of(state, archive.home).path.as_str());
+    backups.exemptions.excuse_if(archive.damage.is_some() && were_full, archive.device, Cause::FullDisks)
 }
 
 /// A vanished file does not count, although it stays durable until its directory is synced.

@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bursar_domain::archive::{Archive, Damage};
 use bursar_domain::mirror::{self, Phase};
-use bursar_domain::{DestinationId, State};
+use bursar_domain::{DestinationId, DeviceId, State};
 use bursar_protocol::{ObjectKey, ObjectKind};
 use bytes::Bytes;
 
 use super::archives::{
-    Files, OBJECT_PREFIX, copies_on, directory_of_copy, file_of_object, is_intact, may_stay_damaged, object_of_file,
+    Files, OBJECT_PREFIX, copies_on, directory_of_copy, file_of_object, is_intact, lacks_a_deletion, object_of_file,
 };
 use super::copies::files_of_copy;
 use super::repositories::StoredFile;
@@ -35,8 +35,7 @@ pub(super) struct MirroredObjects {
 impl MirroredObjects {
     /// The ledger can lag behind a move of a mirror, or have lost it. So any copy in the destination counts.
     pub(super) fn check_new(&mut self, state: &State, fleet: &Fleet, backups: &Backups) -> Result<(), InvariantViolation> {
-        if !backups.mirrors.exist || backups.mirrors.are_harmed {
-            self.reached.clear();
+        if !backups.mirrors.exist {
             return Ok(());
         }
         let is_offsite = |server| state.servers().get(server).is_some_and(|row| row.destination == DestinationId(OFFSITE));
@@ -44,34 +43,37 @@ impl MirroredObjects {
         let copies: Vec<_> = store_points.flat_map(|row| copies_on(fleet, row)).collect();
         for ((_, name), object) in backups.objects.iter().filter(|((_, name), _)| !backups.mirrors.damaged.contains(name)) {
             let Some(stored) = &object.stored else { continue };
-            self.note(file_of_object(name), copies.iter().any(|files| is_intact(files, name, stored)))?;
+            self.note(backups, object.device, file_of_object(name), copies.iter().any(|files| is_intact(files, name, stored)))?;
         }
         let visible: BTreeSet<_> = copies.iter().flat_map(|files| visible_objects(files).map(|(key, _)| key)).collect();
         for repository in &backups.repositories {
             for key in repository.lasting_snapshots().filter(|key| !repository.damaged.contains(key)) {
-                self.note(key.to_string(), visible.contains(&key))?;
+                self.note(backups, repository.device, key.to_string(), visible.contains(&key))?;
             }
         }
         Ok(())
     }
 
-    fn note(&mut self, name: String, is_in_mirror: bool) -> Result<(), InvariantViolation> {
+    fn note(&mut self, backups: &Backups, device: DeviceId, name: String, is_in_mirror: bool) -> Result<(), InvariantViolation> {
         if is_in_mirror {
             self.reached.insert(name);
-        } else if self.reached.contains(&name) {
+        } else if self.reached.remove(&name) && !backups.exemptions.excuse_lost_mirror(device) {
             return Err(broken(KEEP, format!("{name} has left its mirror, although no client has deleted it")));
         }
         Ok(())
     }
 }
 
-/// A scattered repository is not valid itself.
+/// The mirror of a home that lacks objects is not valid either.
 pub(super) fn check_validity(state: &State, fleet: &Fleet, backups: &Backups) -> Result<(), InvariantViolation> {
-    for repository in backups.repositories.iter().filter(|repository| !repository.is_scattered && !backups.mirrors.are_harmed) {
+    for repository in &backups.repositories {
         let Some(source) = state.archives().get(repository.archive) else { continue };
         for row in mirror::all_of(state, source) {
-            let checked = check_repository(repository, &files_of_home(state, fleet, row));
-            checked.map_err(|detail| broken(VALID, format!("in {}, the mirror of {}, {detail}", row.id, source.id)))?;
+            if let Err(detail) = check_repository(repository, &files_of_home(state, fleet, row))
+                && !backups.exemptions.excuse_any_copy(repository.device)
+            {
+                return Err(broken(VALID, format!("in {}, the mirror of {}, {detail}", row.id, source.id)));
+            }
         }
     }
     Ok(())
@@ -118,14 +120,19 @@ fn recorded_losses(files: &Files) -> Vec<ObjectKey> {
     recorded.map(|stored| stored.key).filter(|key| !with_file.contains(key)).collect()
 }
 
-pub(super) fn check_final(state: &State, fleet: &Fleet, fault_context: &dyn FaultContext) -> Result<(), InvariantViolation> {
+pub(super) fn check_final(
+    state: &State,
+    fleet: &Fleet,
+    backups: &Backups,
+    fault_context: &dyn FaultContext,
+) -> Result<(), InvariantViolation> {
     for source in sources(state) {
         let health = mirror::health(state, source);
         let Some((row, phase)) = health.and_then(|health| Some((health.mirror?, health.phase))) else {
             return Err(broken(CATCH_UP, format!("{} has no mirror", source.id)));
         };
         // A mirror cannot repair what was damaged before it was copied.
-        if phase == Phase::Damaged && may_stay_damaged(state, fleet, fault_context, source) {
+        if phase == Phase::Damaged && lacks_a_deletion(state, fleet, backups, fault_context, source) {
             continue;
         }
         let [own, mirrored] = [source, row].map(|archive| lasting_files(state, fleet, archive));

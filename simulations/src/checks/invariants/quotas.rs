@@ -1,9 +1,11 @@
-//! `quotas-hold`: the objects on a store point do not exceed its quota. The clients of restic check the quotas of repositories.
+//! `quotas-hold`: the objects on a store point do not grow beyond its quota. The clients of restic check the quotas of repositories.
 //!
 //! The disks are read without the production code.
 
-use bursar_domain::State;
+use std::collections::BTreeMap;
+
 use bursar_domain::store_point::Quota;
+use bursar_domain::{State, StorePointId};
 
 use super::archives::{HEADER_BYTES, directory_of};
 use super::{InvariantViolation, broken};
@@ -11,25 +13,38 @@ use crate::plan::OBJECT_BYTES_MAX;
 use crate::system::fleet::Fleet;
 use crate::workload::Backups;
 
-pub(super) fn check_new(state: &State, fleet: &Fleet, backups: &Backups) -> Result<(), InvariantViolation> {
-    // A repair may exceed the quota by its object.
-    let of_restic = backups.repositories.iter().flat_map(|it| it.damaged.iter().map(|key| it.objects[key].contents.len() as u64));
-    let repaired = (backups.damaged.len() + backups.mirrors.damaged.len()) as u64 * OBJECT_BYTES_MAX + of_restic.sum::<u64>();
-    for row in state.store_points().iter() {
-        let Quota::Bytes(quota) = row.quota else { continue };
-        let (disks, directory) = (fleet.disks_of(row.server), directory_of(row));
-        let copies = disks.durable_entries(&directory).unwrap_or_default().into_keys().filter(|name| is_copy(name));
-        let files = copies.filter_map(|copy| disks.durable_entries(&directory.join(copy))).flatten();
-        let objects = files.filter(|(name, _)| name.starts_with("object.") && !name.starts_with("object.locks."));
-        let used: u64 = objects.filter_map(|(_, file)| (file?.len() as u64).checked_sub(HEADER_BYTES)).sum();
-        if used > quota + repaired {
-            return Err(broken("quotas-hold", format!("{} has {used} bytes of objects, and a quota of {quota}", row.id)));
+#[derive(Debug, Default)]
+pub(super) struct Quotas {
+    /// The bytes at the last check. An excess remains after its exemption has ended.
+    used: BTreeMap<StorePointId, u64>,
+}
+
+impl Quotas {
+    pub(super) fn check_new(&mut self, state: &State, fleet: &Fleet, backups: &Backups) -> Result<(), InvariantViolation> {
+        // A repair may exceed the quota by its object.
+        let of_restic =
+            backups.repositories.iter().flat_map(|it| it.damaged.iter().map(|key| it.objects[key].contents.len() as u64));
+        let repaired = (backups.damaged.len() + backups.mirrors.damaged.len()) as u64 * OBJECT_BYTES_MAX + of_restic.sum::<u64>();
+        let guids = Vec::from_iter(backups.archives(state).map(|archive| archive.guid.to_string()));
+        for row in state.store_points().iter().filter(|row| row.is_present()) {
+            let Quota::Bytes(quota) = row.quota else { continue };
+            let (disks, directory) = (fleet.disks_of(row.server), directory_of(row));
+            let copies = disks.durable_entries(&directory).unwrap_or_default().into_keys().filter(|name| is_copy(name, &guids));
+            let files = copies.filter_map(|copy| disks.durable_entries(&directory.join(copy))).flatten();
+            let objects = files.filter(|(name, _)| name.starts_with("object.") && !name.starts_with("object.locks."));
+            let used: u64 = objects.filter_map(|(_, file)| (file?.len() as u64).checked_sub(HEADER_BYTES)).sum();
+            let has_grown = self.used.insert(row.id, used).is_some_and(|before| used > before);
+            // A merge or a rebuild ignores the quota.
+            let mut homes = backups.archives(state).filter(|archive| archive.home.store_point == row.id);
+            if has_grown && used > quota + repaired && !homes.any(|archive| backups.exemptions.excuse_any_copy(archive.device)) {
+                return Err(broken("quotas-hold", format!("{} has {used} bytes of objects, and a quota of {quota}", row.id)));
+            }
         }
+        Ok(())
     }
-    Ok(())
 }
 
 /// The directory of a copy is `GUID.GENERATION`. A further suffix marks one that is incomplete, or being deleted.
-fn is_copy(name: &str) -> bool {
-    name.matches('.').count() == 1
+fn is_copy(name: &str, guids: &[String]) -> bool {
+    name.split_once('.').is_some_and(|(guid, rest)| guids.iter().any(|known| known == guid) && !rest.contains('.'))
 }

@@ -1,51 +1,97 @@
-//! `snapshots-intact`: each acknowledged snapshot of restic is durable, with its packs and an index for each, until a client
-//! forgets it or a rollback returns to a time before it. A rollback brings back the snapshots of its time.
-//! `repositories-consistent`: the clients see complete listings and the bytes that were put, and never hold conflicting locks.
+//! `snapshots-intact`: each object that a restic repository must show is durable, and so are the packs of its snapshots, with an index
+//! for each. `repositories-consistent`: each response is within the bounds of the model, and no clients hold conflicting locks.
 //!
-//! The disks are read without the production code. Which snapshots they must have follows from the times of the clients alone.
+//! The disks are read without the production code. What they must have follows from the requests of the clients alone.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use bursar_domain::archive::Archive;
 use bursar_domain::{State, mirror};
 use bursar_protocol::{ObjectKey, ObjectKind};
-use bytes::Bytes;
 
-use super::archives::{OBJECT_PREFIX, directory_of, directory_of_copy};
+use super::archives::{Files, OBJECT_PREFIX, directory_of, directory_of_copy};
 use super::copies::files_of_copy;
-use super::{FaultContext, InvariantViolation, broken};
+use super::{InvariantViolation, broken};
+use crate::checks::exemptions::Cause;
 use crate::system::fleet::Fleet;
+use crate::workload::Backups;
 use crate::workload::restic::Repository;
 
 const INTACT: &str = "snapshots-intact";
 const CONSISTENT: &str = "repositories-consistent";
 
-pub(super) fn check_new(
-    state: &State,
-    fleet: &Fleet,
-    repositories: &[Repository],
-    faults: &dyn FaultContext,
-) -> Result<(), InvariantViolation> {
-    for repository in repositories {
+type Keys = BTreeSet<ObjectKey>;
+
+pub(super) fn check_new(state: &State, fleet: &Fleet, backups: &Backups) -> Result<(), InvariantViolation> {
+    for repository in &backups.repositories {
         let Some(archive) = state.archives().get(repository.archive) else { continue };
-        let mut files = Files::default();
-        files.add(repository, files_of_copy(fleet, archive.home.server, &directory_of_copy(state, archive.home)));
-        // The journal that is compared here can lag behind a move, and a drain leaves unreadable objects in its source.
-        if files.check(repository, faults).is_err() {
-            for store_point in state.store_points().iter() {
-                let (disks, directory) = (fleet.disks_of(store_point.server), directory_of(store_point));
-                let copies = disks.durable_entries(&directory).unwrap_or_default().into_keys();
-                for copy in copies {
-                    if copy.starts_with(&archive.guid.to_string()) {
-                        files.add(repository, files_of_copy(fleet, store_point.server, &directory.join(copy)));
-                    } else if mirror::all_of(state, archive).any(|row| copy.starts_with(&row.guid.to_string())) {
-                        files.add_repairs(repository, disks.durable_entries(&directory.join(copy)));
-                    }
-                }
-            }
-            files.check(repository, faults).map_err(|detail| broken(INTACT, format!("in {}, {detail}", archive.id)))?;
-        }
+        check_disks(state, fleet, backups, repository, archive)
+            .map_err(|detail| broken(INTACT, format!("in {}, {detail}", archive.id)))?;
         if let Some(detail) = &repository.violation {
             return Err(broken(CONSISTENT, format!("in {}, {detail}", archive.id)));
+        }
+    }
+    Ok(())
+}
+
+fn check_disks(
+    state: &State,
+    fleet: &Fleet,
+    backups: &Backups,
+    repository: &Repository,
+    archive: &Archive,
+) -> Result<(), String> {
+    let home = files_of_copy(fleet, archive.home.server, &directory_of_copy(state, archive.home)).unwrap_or_default();
+    let mut visible = Keys::from_iter(intact(repository, &home).filter(StoredFile::is_visible).map(|file| file.key));
+    if check(repository, &visible).is_ok() {
+        return Ok(());
+    }
+    // The journal that is compared here can lag behind a move, and a drain leaves unreadable objects in its source.
+    let mut anywhere = Keys::new();
+    for store_point in state.store_points().iter() {
+        let directory = directory_of(store_point);
+        for copy in fleet.disks_of(store_point.server).durable_entries(&directory).unwrap_or_default().into_keys() {
+            let is_copy_of = |row: &Archive| copy.starts_with(&row.guid.to_string());
+            if is_copy_of(archive) {
+                let files = files_of_copy(fleet, store_point.server, &directory.join(&copy)).unwrap_or_default();
+                visible.extend(intact(repository, &files).filter(StoredFile::is_visible).map(|file| file.key));
+            }
+            if is_copy_of(archive) || mirror::all_of(state, archive).any(is_copy_of) {
+                let files = fleet.disks_of(store_point.server).durable_entries(&directory.join(&copy)).unwrap_or_default();
+                anywhere.extend(intact(repository, &files).map(|file| file.key));
+            }
+        }
+    }
+    // The trash and the mirror count only for what the home may have lost.
+    let repairable = &(&anywhere & &repository.damaged) - &visible;
+    backups.exemptions.excuse_if(!repairable.is_empty(), repository.device, Cause::DamagedFile);
+    match check(repository, &(&visible | &repairable)) {
+        Err(_) if backups.exemptions.excuse_home(repository.device) => check(repository, &anywhere),
+        checked => checked,
+    }
+}
+
+fn intact(repository: &Repository, files: &Files) -> impl Iterator<Item = StoredFile> {
+    let with_contents = files.iter().filter_map(|(name, contents)| Some((StoredFile::parse(name)?, contents.as_ref()?)));
+    with_contents.filter(|(file, contents)| repository.is_intact(&file.key, contents)).map(|(file, _)| file)
+}
+
+fn check(repository: &Repository, present: &Keys) -> Result<(), String> {
+    let indexes = present.iter().filter(|key| key.kind == ObjectKind::Index);
+    let indexed: BTreeSet<_> = indexes.flat_map(|index| &repository.objects[index].packs).collect();
+    // A copy without room does not record its locks.
+    for key in repository.bounds.least().iter().filter(|key| key.kind != ObjectKind::Locks) {
+        if !present.contains(key) {
+            return Err(format!("{key} was acknowledged, but is not durable"));
+        }
+        for pack in repository.objects[key].packs.iter().filter(|_| key.kind == ObjectKind::Snapshots) {
+            if !present.contains(pack) {
+                return Err(format!("{key} was acknowledged, but {pack} is not durable"));
+            }
+            // A rollback replaces the indexes in several steps.
+            if !indexed.contains(pack) && !repository.is_rolling_back() {
+                return Err(format!("{key} was acknowledged, but no durable index has {pack}"));
+            }
         }
     }
     Ok(())
@@ -64,47 +110,16 @@ impl StoredFile {
     }
 
     pub(super) fn of_object(name: &str) -> Option<Self> {
-        let [kind, id, _arrived, ref deleted @ ..] = name.split('.').collect::<Vec<_>>()[..] else { return None };
-        let deleted = deleted.first().map(|deleted| deleted.parse()).transpose().ok()?;
-        Some(Self { key: ObjectKey::parse(kind, id)?, deleted })
-    }
-}
-
-/// The objects in the directories of an archive.
-#[derive(Default)]
-struct Files {
-    /// The intact ones, without the trash.
-    present: BTreeSet<ObjectKey>,
-}
-
-impl Files {
-    fn add(&mut self, repository: &Repository, directory: Option<BTreeMap<String, Option<Bytes>>>) {
-        for (name, file) in directory.into_iter().flatten() {
-            let (Some(StoredFile { key, deleted }), Some(file)) = (StoredFile::parse(&name), file) else { continue };
-            self.present.extend((deleted.is_none() && repository.is_intact(&key, &file)).then_some(key));
-        }
+        let parts = Vec::from_iter(name.split('.'));
+        let (key, deleted) = match &parts[..] {
+            ["config", _arrived, deleted @ ..] => (ObjectKey::CONFIG, deleted),
+            [kind, id, _arrived, deleted @ ..] => (ObjectKey::parse(kind, id)?, deleted),
+            _ => return None,
+        };
+        Some(Self { key, deleted: deleted.first().map(|time| time.parse()).transpose().ok()? })
     }
 
-    /// A mirror counts only for what the home may have lost. It can have that in its trash.
-    fn add_repairs(&mut self, repository: &Repository, mirror: Option<BTreeMap<String, Option<Bytes>>>) {
-        let files = mirror.into_iter().flatten().filter_map(|(name, file)| Some((StoredFile::parse(&name)?.key, file?)));
-        let intact = files.filter(|(key, file)| repository.is_intact(key, file)).map(|(key, _)| key);
-        self.present.extend(intact.filter(|key| repository.is_scattered || repository.damaged.contains(key)));
-    }
-
-    fn check(&self, repository: &Repository, faults: &dyn FaultContext) -> Result<(), String> {
-        let indexes = self.present.iter().filter(|key| key.kind == ObjectKind::Index);
-        let indexed: BTreeSet<_> = indexes.flat_map(|index| &repository.objects[index].packs).collect();
-        for key in repository.expected_snapshots(faults) {
-            let packs = &repository.objects[key].packs;
-            if let Some(lost) = [key].into_iter().chain(packs).find(|needed| !self.present.contains(needed)) {
-                return Err(format!("{key} was acknowledged, but {lost} is not durable"));
-            }
-            // A rollback replaces the indexes in several steps.
-            if let Some(pack) = packs.iter().find(|pack| !indexed.contains(pack) && !repository.is_rolling_back()) {
-                return Err(format!("{key} was acknowledged, but no durable index has {pack}"));
-            }
-        }
-        Ok(())
+    fn is_visible(&self) -> bool {
+        self.deleted.is_none()
     }
 }

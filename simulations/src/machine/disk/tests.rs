@@ -234,6 +234,22 @@ async fn power_loss_keeps_a_prefix_of_unsynced_changes() {
 }
 
 #[tokio::test]
+async fn power_loss_reorders_the_changes_of_different_directories() {
+    let mut outcomes = BTreeSet::new();
+    for seed in 0..100 {
+        let disks = disks_of_seed(seed);
+        let open = |path: &str| disks.volumes().open(Path::new(path)).unwrap();
+        files(&disks).create_directory(Path::new("/srv/a/inner")).unwrap();
+        open("/srv/a").create("first").unwrap();
+        open("/srv/a/inner").create("second").unwrap();
+        disks.power_off();
+        disks.power_on();
+        outcomes.insert([open("/srv/a").names("first").unwrap(), open("/srv/a/inner").names("").unwrap()].concat().join(" "));
+    }
+    assert_eq!(Vec::from_iter(outcomes), ["", "first", "first second", "second"]);
+}
+
+#[tokio::test]
 async fn power_loss_at_a_sync_leaves_the_old_or_the_new_file() {
     let mut outcomes = BTreeMap::new();
     for seed in 0..100 {

@@ -386,16 +386,29 @@ impl Volume {
         (self.durable, self.visible) = (tree.clone(), tree);
     }
 
-    /// Keeps the durable state, a random number of the unsynced changes, and perhaps a torn part of the next one. Returns how
-    /// many of how many changes were kept.
+    /// Keeps the durable state, and a part of the unsynced changes. Half of the time they have reached the disk in their order, and
+    /// otherwise only in that of each file or directory. Returns how many of how many changes were kept.
     pub fn power_off(&mut self, rng: &mut RandomStream) -> String {
         self.powered = false;
         self.open_files.clear();
         self.inherited_removals.clear();
         self.lost_removals.clear();
         let unsynced = std::mem::take(&mut self.unsynced);
+        let count = unsynced.len();
+        let is_in_order = rng.below(2) == 0;
+        let mut queues = BTreeMap::<Inode, Vec<Change>>::new();
+        for change in unsynced {
+            queues.entry(if is_in_order { Self::ROOT } else { change.to }).or_default().push(change);
+        }
+        let kept: usize = queues.into_values().map(|queue| self.write_back_some(queue, rng)).sum();
+        self.visible = reachable(&self.durable);
+        self.durable = self.visible.clone();
+        format!("{kept} of {count}")
+    }
+
+    /// Makes a random number of the first changes durable, and perhaps a torn part of the next one. Returns that number.
+    fn write_back_some(&mut self, unsynced: Vec<Change>, rng: &mut RandomStream) -> usize {
         let kept = rng.index(unsynced.len() + 1);
-        let summary = format!("{kept} of {}", unsynced.len());
         for (index, change) in unsynced.into_iter().enumerate() {
             match change.kind {
                 _ if index < kept => drop(apply(&mut self.durable, change)),
@@ -410,9 +423,7 @@ impl Volume {
                 _ => break,
             }
         }
-        self.visible = reachable(&self.durable);
-        self.durable = self.visible.clone();
-        summary
+        kept
     }
 
     /// The visible directory that holds a path, and the name in it, regardless of disk faults.

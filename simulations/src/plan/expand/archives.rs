@@ -1,5 +1,6 @@
 //! Devices that use their archives, an operator who moves them, crashes at the steps of moves, and damaged homes.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use super::topology::processes_of;
@@ -8,6 +9,8 @@ use crate::faults::points::{Crash, with_archives};
 use crate::plan::clients::{ARCHIVE_OPERATOR, DEVICES};
 use crate::plan::{Accident, Action, Fault, FaultKind, OBJECT_BYTES_MAX, Plan, Role, Topology};
 use crate::runtime::random::{CERTAIN, RandomStream};
+
+const AIMED_POINTS: usize = 3;
 
 /// Each device has its own pace, so that the archives differ in size.
 pub(super) fn add_to(plan: &mut Plan, rng: &mut RandomStream) {
@@ -65,6 +68,7 @@ pub(super) fn add_moves(plan: &mut Plan, rng: &mut RandomStream) {
         }
     }
     plan.faults.extend(crashes(rng, &plan.topology));
+    aim_crashes(plan, rng, with_archives(Role::StorageServer), AIMED_POINTS);
     if rng.happens(CERTAIN / 2) {
         // Each outage is longer than the cleanup delay.
         let kills = outages(rng, &plan.topology, 4_000..=8_000, |process| FaultKind::Kill { process });
@@ -100,6 +104,19 @@ fn crashes(rng: &mut RandomStream, fleet: &Topology) -> Vec<Fault> {
         faults.push(Fault { at_ms, for_ms: rng.within(100..=3_000), kind });
     }
     faults
+}
+
+/// All storage servers wait for some of the points, so that the first one to pass a rare point crashes there.
+pub(super) fn aim_crashes(plan: &mut Plan, rng: &mut RandomStream, points: &[&str], count: usize) {
+    let hosts = BTreeSet::from_iter(plan.processes(Role::StorageServer).map(|(host, _)| host.name.clone()));
+    for _ in 0..count {
+        let point = *rng.one_of(points);
+        for host in &hosts {
+            let crash = *rng.one_of(&[Crash::Exit, Crash::PowerLoss]);
+            let kind = FaultKind::CrashAtPoint { host: host.clone(), point: point.to_owned(), nth: 1, crash };
+            plan.faults.push(Fault { at_ms: FAULTS_FROM_MS, for_ms: rng.within(100..=1_000), kind });
+        }
+    }
 }
 
 /// Only those that fall into a cleanup delay take effect.

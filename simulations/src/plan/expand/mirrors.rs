@@ -1,5 +1,6 @@
 //! An operator who mirrors the archives, damage and crashes on both sides, and the loss of disks and of a site.
 
+use super::archives::aim_crashes;
 use super::{FAULTS_FROM_MS, FAULTS_UNTIL_MS, random_times};
 use crate::faults::points::{Crash, REBUILT, with_mirrors};
 use crate::plan::clients::ARCHIVE_OPERATOR;
@@ -67,4 +68,5 @@ fn add_crashes(plan: &mut Plan, rng: &mut RandomStream) {
             kind: FaultKind::CrashAtPoint { host, point, nth, crash },
         });
     }
+    aim_crashes(plan, rng, &points, 1);
 }

@@ -12,6 +12,8 @@ const LATENCY_MS_MAX: u64 = 200;
 const SITES: usize = 3;
 /// With fewer voters, no other one may have a write that a damaged log has lost.
 const VOTERS_MIN: usize = 3;
+/// Enough for distant nodes to start, to elect a leader and to write.
+const ELECTION_MS: u64 = 8_000;
 
 /// Spreads the machines of a plan over distant sites.
 pub(super) fn add_to(plan: &mut Plan, rng: &mut RandomStream) {
@@ -33,6 +35,10 @@ pub(super) fn add_to(plan: &mut Plan, rng: &mut RandomStream) {
     add(rng, 0, &|rng| FaultKind::PreferredLeader { process: rng.one_of(&voters).clone() });
     if voters.len() >= VOTERS_MIN {
         add(rng, 5_000, &|rng| FaultKind::DamagedLogTail { process: rng.one_of(&voters).clone() });
+    }
+    if voters.len() >= VOTERS_MIN {
+        let kind = FaultKind::DamagedLogOfMajority { process: rng.one_of(&voters).clone() };
+        faults.push(Fault { at_ms: rng.within(FAULTS_FROM_MS..=FAULTS_UNTIL_MS - 1), for_ms: ELECTION_MS, kind });
     }
     plan.faults.extend(faults);
     if rng.happens(CERTAIN * 2 / 3) {

@@ -19,6 +19,9 @@ pub(super) fn add_to(plan: &mut Plan, rng: &mut RandomStream) {
     for at_ms in random_times(rng, 0..DURATION_MS, 5_000..=15_000) {
         plan.add_operation(at_ms, SERVICE_FOLLOWER, Action::FollowAsService, rng.below(clients.min(SERVICES).into()));
     }
+    for at_ms in random_times(rng, 0..DURATION_MS, 1_000..=5_000) {
+        plan.add_operation(at_ms, SERVICE_FOLLOWER, Action::UseRevoked, rng.below(1_000));
+    }
 }
 
 /// The administrator changes the permissions of services. Around each change, the services send commands that need them: some

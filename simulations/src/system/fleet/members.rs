@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use super::authority_nodes::Initialisation;
 use super::servers::STOP_DELAY;
-use super::{AuthorityNode, Fleet, SetUpError, checked, lock, until, until_repaired};
+use super::{AuthorityNode, Fleet, ProcessLocation, SetUpError, checked, lock, until, until_repaired};
 use crate::checks::invariants::InvariantViolation;
 use crate::faults::nemesis::DueFault;
 use crate::plan::{FaultKind, Loss};
@@ -20,6 +20,8 @@ use crate::simulation::Simulation;
 
 /// A node that never catches up with the writes also makes progress.
 const CATCH_UP_STEPS_MAX: u32 = 3;
+/// Some client writes within this time.
+const BARE_MAJORITY_FOR: Duration = Duration::from_secs(2);
 
 impl Fleet {
     /// Adds a node that is not a member, and returns when it has joined. Retries every step that fails.
@@ -159,12 +161,25 @@ impl Fleet {
             return Ok(());
         }
         let _active_fault = simulation.fault_log.begin(&due_fault.fault.kind);
+        let is_aimed = matches!(due_fault.fault.kind, FaultKind::DamagedLogOfMajority { .. });
+        let others = if is_aimed { self.other_voters(node) } else { Vec::new() };
+        let (without_write, with_write) = others.split_at(others.len() / 2);
+        if is_aimed {
+            without_write.iter().for_each(|other| other.host.disable(&other.process));
+            sleep(BARE_MAJORITY_FOR).await;
+        }
         host.disable(process);
         sleep(STOP_DELAY).await;
         lock(&node.lifecycle).has_damaged_log = true;
         log().damage_last_write();
         due_fault.record_injection();
+        if is_aimed {
+            with_write.iter().for_each(|other| other.host.disable(&other.process));
+            without_write.iter().for_each(|other| other.host.enable(&other.process));
+            host.enable(process);
+        }
         sleep(duration).await;
+        with_write.iter().for_each(|other| other.host.enable(&other.process));
         host.enable(process);
         let repaired = until("a node has repaired its log", async || (!log().needs_repair()).then_some(())).await;
         let removes = |kind: &FaultKind| matches!(kind, FaultKind::NodeDataLoss { .. } | FaultKind::RetiredNode { .. });
@@ -179,6 +194,14 @@ impl Fleet {
         }
         lock(&node.lifecycle).has_damaged_log = false;
         Ok(())
+    }
+
+    /// The voters that have joined, except for one. The leader is the last of them.
+    fn other_voters(&self, except: &AuthorityNode) -> Vec<&ProcessLocation> {
+        let mut voters =
+            Vec::from_iter(self.authority_nodes.iter().filter(|node| node.votes && ![0, except.id()].contains(&node.id())));
+        voters.sort_by_key(|node| self.leader().is_some_and(|leader| leader.id() == node.id()));
+        voters.into_iter().map(|node| &node.location).collect()
     }
 
     /// Removes an authority node from the cluster while it runs, and waits for `duration`: it must end, and stay down after

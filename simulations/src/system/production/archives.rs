@@ -11,8 +11,9 @@ use bursar_net::Volumes;
 use tokio::time::Instant;
 
 use super::{POLL_INTERVAL, Production, carry_out};
-use crate::checks::invariants::{InvariantViolation, directory_of_copy, file_of_object};
+use crate::checks::invariants::{FaultContext, InvariantViolation, directory_of_copy, file_of_object};
 use crate::faults::injected_faults::InjectedFaults;
+use crate::faults::wrong_clocks::WrongClocks;
 use crate::plan::clients::{ARCHIVE_OPERATOR, REPOSITORY_OPERATOR};
 use crate::plan::{Accident, Action, Operation};
 use crate::simulation::Simulation;
@@ -21,6 +22,8 @@ use crate::workload::OperationOutcome;
 
 /// The time limit for moves and their cleanup. After clocks have jumped forward, the time of the ledger stands still for minutes.
 pub(super) const FINISHED_WITHIN: Duration = Duration::from_secs(900);
+/// The time that an operator gives the fleet to repair damage by itself.
+const VERIFIED_AFTER: Duration = Duration::from_secs(30);
 
 impl Production {
     /// Sets quotas and short periods, and enrolls the devices.
@@ -45,14 +48,14 @@ impl Production {
         for client in of_devices.map(|operation| operation.client).collect::<BTreeSet<_>>() {
             self.worker(client).lock().await.enroll_for_backups().await.map_err(failed)?;
         }
+        for repository in &mut self.workload().backups().repositories {
+            repository.bounds.clocks = WrongClocks::of(plan, simulation.now());
+        }
         Ok(())
     }
 
     /// Waits until a check of each repository succeeds. All moves and merges must have ended.
     pub(super) async fn check_repositories(&self, simulation: &Simulation) -> Result<(), InvariantViolation> {
-        for repository in &mut self.workload().backups().repositories {
-            repository.is_scattered = false;
-        }
         let deadline = Instant::now() + FINISHED_WITHIN;
         let repositories = self.workload().backups().repositories.len();
         if repositories > 0 {
@@ -106,25 +109,45 @@ impl Production {
         damaged.ok().map(|()| _ = backups.damaged.insert(key))
     }
 
-    /// Waits until no move is active, no copy is left over, and all mirrors have caught up.
+    /// Waits until no move is active, no copy is left over, and all mirrors have caught up. That ends all exemptions.
     pub(super) async fn wait_for_moves(&self, simulation: &Simulation) -> Result<(), InvariantViolation> {
         // In other plans, accidents can have destroyed objects, whose leftovers then stay.
         if !simulation.plan.has_archives() {
             return Ok(());
         }
         let deadline = Instant::now() + FINISHED_WITHIN;
+        let mut verified_at = Instant::now();
         loop {
+            if verified_at.elapsed() >= VERIFIED_AFTER {
+                self.checking(simulation, self.verify_damaged_archives(simulation)).await?;
+                verified_at = Instant::now();
+            }
             self.checking(simulation, self.unblock_mirrors(simulation)).await?;
             let found = {
                 let backups = self.workload().backups();
                 self.invariants().check_moves(self.fleet(), &backups, &InjectedFaults::of(simulation))
             };
-            let Err(broken) = found else { return Ok(()) };
+            let Err(broken) = found else {
+                self.workload().backups().end_exemptions(simulation.now());
+                return Ok(());
+            };
             if Instant::now() >= deadline {
                 let detail = format!("{} s after all faults ended, {}", FINISHED_WITHIN.as_secs(), broken.detail);
                 return Err(InvariantViolation { detail, ..broken });
             }
             self.check_during(simulation, POLL_INTERVAL).await?;
+        }
+    }
+
+    /// An object that a failing disk could not read counts as damaged until it is read again. All other damage needs no operator.
+    async fn verify_damaged_archives(&self, simulation: &Simulation) {
+        let state = self.invariants().journals.state().clone();
+        let operator = self.special_worker(simulation, ARCHIVE_OPERATOR);
+        for archive in state.archives().iter().filter(|archive| archive.damage.is_some()) {
+            let Some(home) = state.store_points().get(archive.home.store_point) else { continue };
+            if InjectedFaults::of(simulation).archive_disk_ever_failed(self.fleet().process_of(home.server), home.path.as_str()) {
+                let _repeated_later = operator.lock().await.verify_archive(archive.id).await;
+            }
         }
     }
 }

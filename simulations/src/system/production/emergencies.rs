@@ -54,7 +54,6 @@ impl Production {
             let _exclusive = self.irreversible.write().await;
             self.wait_for_upgrades(simulation).await?;
             simulation.trace.record("check", format_args!("{kind:?} of {process} begins"));
-            self.workload().backups().has_emergencies = true;
             self.devices().back_up(simulation, self.fleet(), History::Kept).await;
             let handled = match *kind {
                 EmergencyKind::Restore { times, power_loss_at_sync } => {
@@ -155,10 +154,12 @@ impl Production {
         let former = self.epochs().newest();
         self.followers.get().into_iter().flatten().for_each(|follower| follower.received.end_epoch(former));
         self.overview.get().into_iter().for_each(|overview| overview.results.end_epoch(former));
-        self.workload().backups().repositories.iter_mut().for_each(|repository| repository.is_scattered = true);
+        self.workload().end_epoch(former, kept.cursor.revision);
+        let lost = self.invariants().journals.state().clone();
         let head = self.invariants().journals.head();
         simulation.trace.record("check", format_args!("the history returns from revision {head} to {}", kept.cursor.revision));
         self.invariants().rewind(kept.cursor.revision);
+        self.workload().backups().expect_loss_of_history(&lost, self.invariants().journals.state());
         self.check_new(simulation)?;
         Ok(former)
     }

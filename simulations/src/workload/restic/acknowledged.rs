@@ -4,44 +4,47 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bursar_domain::{ArchiveId, Timestamp};
+use bursar_domain::{ArchiveId, DeviceId, Timestamp};
 use bursar_protocol::{ObjectKey, ObjectKind};
 use bytes::Bytes;
 
 use super::Credential;
-use super::timeline::{RollbackOutcome, Timeline};
-use crate::checks::invariants::FaultContext;
+use super::bounds::{Bounds, Keys, RollbackOutcome};
 use crate::workload::{DESTINATION, OFFSITE};
 
 #[derive(Debug)]
 pub struct Repository {
     pub archive: ArchiveId,
-    pub(crate) device: u64,
+    pub(crate) device: DeviceId,
     pub(crate) destination: u64,
     pub(crate) quota_bytes: Option<u64>,
     /// `None` from the request for a rollback until its end.
     pub(super) credential: Option<Credential>,
     /// The one from before a promotion in place.
     former_credential: Option<Credential>,
+    /// Those from before requests for a rollback, until one has taken place.
+    replaced_credentials: Vec<Credential>,
+    /// Those whose revocation the authority has acknowledged. The home may not know that yet.
+    pub(super) ending_credentials: Vec<Credential>,
+    /// Those whose revocation has reached the home.
+    pub(super) revoked_credentials: Vec<Credential>,
     /// The time to which each rollback returns, or the end of time for a refused one. Its length is the present era.
     pub rollbacks: Vec<Timestamp>,
+    /// A rollback has revoked the credentials of earlier eras.
+    first_valid_era: usize,
     /// All that a client has begun to upload.
     pub objects: BTreeMap<ObjectKey, Object>,
-    /// Those that were acknowledged in the present era, unless a client has begun to delete them.
-    pub(super) stored: BTreeSet<ObjectKey>,
+    pub(crate) bounds: Bounds,
     /// Those that were ever acknowledged.
-    pub(crate) acknowledged: BTreeSet<ObjectKey>,
-    /// Those that a client has begun to delete in the present era. A later put takes one out again.
-    pub(crate) deleted: BTreeSet<ObjectKey>,
-    /// Those that a fault has damaged in the home or in the mirror, while the other copy had them.
-    pub(crate) damaged: BTreeSet<ObjectKey>,
+    pub(crate) acknowledged: Keys,
+    /// Those that a client has begun to delete in the present era.
+    pub(crate) deleted: Keys,
+    /// Those that a fault has damaged in the home or in the mirror.
+    pub(crate) damaged: Keys,
     /// The snapshots that were ever acknowledged, unless an operator has accepted their loss.
     pub snapshots: BTreeMap<ObjectKey, Snapshot>,
-    timeline: Timeline,
     /// Those of the running commands.
     locks: BTreeMap<ObjectKey, Lock>,
-    /// From a loss of history until all copies are merged, the home may lack objects.
-    pub(crate) is_scattered: bool,
     /// The first wrong response.
     pub violation: Option<String>,
 }
@@ -70,7 +73,7 @@ struct Lock {
 }
 
 impl Repository {
-    pub(super) fn new(archive: ArchiveId, device: u64, credential: Credential) -> Self {
+    pub(super) fn new(archive: ArchiveId, device: DeviceId, credential: Credential) -> Self {
         Self {
             archive,
             device,
@@ -78,16 +81,18 @@ impl Repository {
             quota_bytes: None,
             credential: Some(credential),
             former_credential: None,
+            replaced_credentials: Vec::new(),
+            ending_credentials: Vec::new(),
+            revoked_credentials: Vec::new(),
             rollbacks: Vec::new(),
+            first_valid_era: 0,
             objects: BTreeMap::new(),
-            stored: BTreeSet::new(),
-            acknowledged: BTreeSet::new(),
-            deleted: BTreeSet::new(),
-            damaged: BTreeSet::new(),
+            bounds: Bounds::default(),
+            acknowledged: Keys::new(),
+            deleted: Keys::new(),
+            damaged: Keys::new(),
             snapshots: BTreeMap::new(),
-            timeline: Timeline::default(),
             locks: BTreeMap::new(),
-            is_scattered: false,
             violation: None,
         }
     }
@@ -114,88 +119,80 @@ impl Repository {
         self.objects.get(key).is_some_and(|object| file.ends_with(&object.contents))
     }
 
-    /// The snapshots that neither a client nor a rollback can have deleted.
+    /// The snapshots that neither a client nor a rollback can have deleted at any time.
     pub(crate) fn lasting_snapshots(&self) -> impl Iterator<Item = ObjectKey> {
         let is_lasting = |snapshot: &Snapshot| snapshot.forgotten.is_none() && snapshot.era == self.rollbacks.len();
         self.snapshots.iter().filter(move |(_, snapshot)| is_lasting(snapshot)).map(|(key, _)| *key)
     }
 
-    /// The snapshots that are certain to be visible, after all deletions and rollbacks.
-    pub(crate) fn expected_snapshots(&self, faults: &dyn FaultContext) -> impl Iterator<Item = &ObjectKey> {
-        self.snapshots.keys().filter(move |key| self.timeline.must_have(key, |time| faults.clock_errors_until(time)))
-    }
-
-    /// An operator accepts the loss of all other objects.
-    pub(crate) fn keep_only(&mut self, kept: &BTreeSet<ObjectKey>) {
-        self.stored.retain(|key| kept.contains(key));
-        self.snapshots.retain(|key, _| kept.contains(key));
+    /// A mirror with these objects takes over, and an operator accepts the loss of all others.
+    pub(crate) fn keep_only(&mut self, kept: &Keys, now: Timestamp) {
+        self.lose(&(&self.acknowledged - kept));
+        self.bounds.allow_all_objects(now);
     }
 
     /// An operator accepts the loss of one stored pack, and with it that of the snapshots which need it.
     pub(crate) fn give_up_pack(&mut self, choose: impl FnOnce(Vec<ObjectKey>) -> Option<ObjectKey>) -> Option<ObjectKey> {
-        let pack = choose(self.stored.iter().copied().filter(|key| key.kind == ObjectKind::Data).collect())?;
-        self.stored.remove(&pack);
-        self.snapshots.retain(|snapshot, _| !self.objects[snapshot].packs.contains(&pack));
+        let pack = choose(self.bounds.least().into_iter().filter(|key| key.kind == ObjectKind::Data).collect())?;
+        let snapshots = self.snapshots.keys().copied().filter(|snapshot| self.objects[snapshot].packs.contains(&pack));
+        self.lose(&snapshots.chain([pack]).collect());
+        self.damaged.insert(pack);
         Some(pack)
     }
 
+    fn lose(&mut self, lost: &Keys) {
+        self.bounds.lose(lost);
+        self.snapshots.retain(|key, _| !lost.contains(key));
+    }
+
     pub(super) fn begin_rollback(&mut self, to: Timestamp, now: Timestamp) {
-        self.credential = None;
+        self.replaced_credentials.extend(self.credential.take());
         self.rollbacks.push(to);
-        self.timeline.begin_rollback(to, now);
-        self.stored.clear();
+        self.bounds.begin_rollback(to, now);
         self.deleted.clear();
     }
 
-    pub(super) fn note_refused_rollback(&mut self, era: usize) {
-        self.rollbacks[era] = Timestamp(u64::MAX);
-        self.timeline.end_rollback(era, RollbackOutcome::Refused);
+    pub(super) fn note_rollback(&mut self, outcome: RollbackOutcome) {
+        if outcome == RollbackOutcome::Refused {
+            *self.rollbacks.last_mut().expect("a rollback has begun") = Timestamp(u64::MAX);
+        }
+        self.bounds.note_rollback(outcome);
     }
 
-    /// The authority issues a credential only after the home has carried the rollback out.
-    pub(super) fn note_accepted_rollback(&mut self, era: usize, now: Timestamp) {
-        if self.credential.is_some() {
-            self.timeline.end_rollback(era, RollbackOutcome::CompleteAt(now));
+    /// The authority issues a credential only after the home has carried a rollback out.
+    pub(super) fn use_credential(&mut self, credential: Credential, now: Timestamp) {
+        self.credential = Some(credential);
+        if self.bounds.end_rollback(now) {
+            self.first_valid_era = self.rollbacks.len();
+            self.revoked_credentials.append(&mut self.replaced_credentials);
+            self.revoked_credentials.append(&mut self.ending_credentials);
         }
     }
 
-    pub(super) fn acknowledge(&mut self, key: ObjectKey, era: usize, now: Timestamp) {
+    /// `None` if the requests of this era must have no effect any more.
+    pub(super) fn bounds_of(&mut self, era: usize) -> Option<&mut Bounds> {
+        (era >= self.first_valid_era).then_some(&mut self.bounds)
+    }
+
+    pub(super) fn acknowledge(&mut self, key: ObjectKey, era: usize) {
         self.acknowledged.insert(key);
-        self.deleted.remove(&key);
-        if era == self.rollbacks.len() {
-            self.stored.insert(key);
-        }
         if key.kind == ObjectKind::Snapshots {
             self.snapshots.insert(key, Snapshot { era, forgotten: None });
-            self.timeline.acknowledge(key, era, now);
         }
     }
 
-    /// The size of those of the given objects that are still stored, without locks.
-    pub(super) fn bytes_still_stored(&self, keys: &BTreeSet<ObjectKey>) -> u64 {
-        let counted = keys.intersection(&self.stored).filter(|key| key.kind != ObjectKind::Locks);
-        counted.map(|key| self.objects[key].contents.len() as u64).sum()
-    }
-
-    pub(super) fn begin_deletion(&mut self, key: ObjectKey, now: Timestamp) {
-        self.stored.remove(&key);
+    pub(super) fn begin_deletion(&mut self, key: ObjectKey, era: usize, now: Timestamp) {
+        let Some(bounds) = self.bounds_of(era) else { return };
+        bounds.begin_deletion(key, now);
         self.deleted.insert(key);
         if let Some(snapshot) = self.snapshots.get_mut(&key) {
             snapshot.forgotten = Some(self.rollbacks.len());
-            self.timeline.forget(key, now);
         }
     }
 
     /// For a snapshot that is listed. A rollback that brings a forgotten one back must also bring its data back.
     pub(super) fn must_have_data(&self, snapshot: ObjectKey, era: usize) -> bool {
         self.snapshots.get(&snapshot).is_some_and(|snapshot| snapshot.forgotten != Some(era))
-    }
-
-    /// A rollback excuses what the commands of earlier eras see.
-    pub(super) fn report(&mut self, era: usize, detail: String) {
-        if era == self.rollbacks.len() && !self.is_scattered {
-            self.violation.get_or_insert(detail);
-        }
     }
 
     pub(super) fn request_lock(&mut self, key: ObjectKey, is_exclusive: bool) {
@@ -207,12 +204,12 @@ impl Repository {
         Some(self.locks.get(&other)?.is_exclusive || self.locks[&own].is_exclusive)
     }
 
-    pub(super) fn hold_lock(&mut self, key: ObjectKey, era: usize) {
+    /// Returns a conflicting lock that another command of the era holds.
+    pub(super) fn hold_lock(&mut self, key: ObjectKey, era: usize) -> Option<ObjectKey> {
         let mut held = self.locks.iter().filter(|(_, lock)| lock.held_in == Some(era)).map(|(other, _)| *other);
-        if let Some(other) = held.find(|other| self.conflicts(key, *other) == Some(true)) {
-            self.report(era, format!("two clients hold the conflicting {key} and {other}"));
-        }
+        let conflict = held.find(|other| self.conflicts(key, *other) == Some(true));
         self.locks.entry(key).and_modify(|lock| lock.held_in = Some(era));
+        conflict
     }
 
     pub(super) fn release_lock(&mut self, key: ObjectKey) {

@@ -1,187 +1,238 @@
-//! The requests of one restic command. Each goes to any server of the destination, and its response is checked.
+//! The requests of one restic command. Each response is compared with the [bounds](super::bounds) of the repository.
 
-use std::collections::BTreeSet;
-use std::time::Duration;
+use std::ops::Range;
 
-use bursar_domain::Hash;
+use bursar_domain::{Hash, Timestamp};
 use bursar_protocol::{ObjectKey, ObjectKind};
 use bytes::Bytes;
-use hyper::{Method, StatusCode};
+use hyper::header::CONTENT_LENGTH;
+use hyper::{Method, Response, StatusCode};
 use ring::digest::{SHA256, digest};
-use tokio::time::{sleep, timeout};
 
 use super::acknowledged::{Object, Repository};
+use super::bounds::{Bounds, Expected, Keys};
+use super::transport::{Call, Failure, Transport};
 use super::{Attempt, Credential, REPOSITORIES};
+use crate::checks::exemptions::Cause;
 use crate::runtime::random::RandomStream;
-use crate::system::fleet::ClientFactory;
 use crate::workload::{OperationOutcome, Shared, Worker};
-
-const ATTEMPTS: u32 = 5;
-const FIRST_RETRY_DELAY: Duration = Duration::from_millis(100);
-/// restic gives up a request without progress after this time.
-const STUCK_AFTER: Duration = Duration::from_secs(300);
-/// A quarter of the connections break within this time, unless their request has ended.
-const BREAKS_WITHIN_MS: u64 = 1_500;
 
 pub(super) struct Backend<'w> {
     shared: &'w Shared,
-    clients: &'w ClientFactory,
+    transport: Transport<'w>,
     repository: usize,
-    credential: Credential,
-    /// Whether it behaves like restic 0.18, or else like 0.14.
-    is_current: bool,
+    /// The time in the past that its credential shows.
+    past: Option<Timestamp>,
     pub era: usize,
     pub rng: RandomStream,
 }
 
-enum Failure {
-    Broken,
-    /// With the code at the start of its reason.
-    Status(StatusCode, String),
-}
-
-impl Failure {
-    fn is_not_found(&self) -> bool {
-        matches!(self, Self::Status(StatusCode::NOT_FOUND, _))
-    }
-
-    fn is_refusal(&self) -> bool {
-        matches!(self, Self::Status(status, _) if [401, 403, 404, 507].contains(&status.as_u16()))
-    }
-}
-
-impl From<Failure> for OperationOutcome {
-    fn from(failure: Failure) -> Self {
-        match (failure.is_refusal(), failure) {
-            (_, Failure::Broken) => Self::Unknown(None),
-            (true, Failure::Status(_, code)) => Self::Refused(code),
-            (false, Failure::Status(_, code)) => Self::Unknown(Some(code)),
-        }
-    }
-}
-
 impl<'w> Backend<'w> {
     /// `None` while the repository has no credential.
-    pub fn open(worker: &'w Worker, rng: RandomStream) -> Option<Self> {
-        let (repository, is_current) =
-            ((worker.number % REPOSITORIES) as usize, (worker.number / REPOSITORIES).is_multiple_of(2));
+    pub fn open(worker: &'w Worker, repository: usize, rng: RandomStream) -> Option<Self> {
         let backups = worker.shared.backups();
         let model = backups.repositories.get(repository)?;
-        let (credential, era) = (model.credential.clone()?, model.rollbacks.len());
-        Some(Self { shared: &worker.shared, clients: &worker.clients, repository, credential, is_current, era, rng })
+        let transport = Transport {
+            clients: &worker.clients,
+            secrets: &worker.shared.secrets,
+            credential: model.credential.clone()?,
+            is_current: (worker.number / REPOSITORIES).is_multiple_of(2),
+        };
+        Some(Self { shared: &worker.shared, transport, repository, past: None, era: model.rollbacks.len(), rng })
+    }
+
+    /// Continues with another credential, which may show a time in the past. It retries, because the home may not know it yet.
+    pub fn with_credential(mut self, credential: Credential, past: Option<Timestamp>) -> Self {
+        self.transport.credential = credential;
+        self.transport.is_current = false;
+        Self { past, ..self }
     }
 
     pub fn model<T>(&self, work: impl FnOnce(&mut Repository) -> T) -> T {
         work(&mut self.shared.backups().repositories[self.repository])
     }
 
+    fn now(&self) -> Timestamp {
+        self.transport.clients.now()
+    }
+
+    fn record(&self, change: impl FnOnce(&mut Bounds, Timestamp)) {
+        self.model(|model| model.bounds_of(self.era).map(|bounds| change(bounds, self.now())));
+    }
+
+    /// What the response to a request may show, if that began at this time and ends now.
+    fn expected(&self, began: Timestamp) -> Expected {
+        self.model(|model| match self.past {
+            Some(time) => model.bounds.recorded_at(time, self.now()),
+            None => model.bounds.during(began..=self.now()),
+        })
+    }
+
+    fn is_excused(&self) -> bool {
+        let device = self.model(|model| model.device);
+        self.shared.backups().exemptions.excuse_home(device)
+    }
+
     pub fn report(&self, detail: String) {
-        self.model(|model| model.report(self.era, detail));
+        if !self.is_excused() {
+            let shown = self.past.map(|time| format!(", for the state of {time}")).unwrap_or_default();
+            self.model(|model| _ = model.violation.get_or_insert(detail + &shown));
+        }
+    }
+
+    /// For what follows from several responses. A rollback between them explains it.
+    pub fn report_unless_rolled_back(&self, detail: String) {
+        if self.model(|model| model.rollbacks.len() == self.era) {
+            self.report(detail);
+        }
     }
 
     /// A new object with random contents, of at least this size.
-    pub fn create(&mut self, kind: ObjectKind, packs: BTreeSet<ObjectKey>, bytes: u64) -> ObjectKey {
+    pub fn create(&mut self, kind: ObjectKind, packs: Keys, bytes: u64) -> ObjectKey {
         let mut contents = vec![0; 16 + bytes as usize];
         self.rng.fill(&mut contents);
-        let key = ObjectKey { kind, id: Hash(digest(&SHA256, &contents).as_ref().try_into().expect("32 bytes")) };
+        let id = Hash(digest(&SHA256, &contents).as_ref().try_into().expect("32 bytes"));
+        let key = if kind == ObjectKind::Config { ObjectKey::CONFIG } else { ObjectKey { kind, id } };
         self.model(|model| model.objects.insert(key, Object { number: model.objects.len(), contents: contents.into(), packs }));
         key
     }
 
     pub async fn put(&mut self, key: ObjectKey) -> Attempt {
-        let contents = self.model(|model| model.objects[&key].contents.clone());
-        let before = self.model(|model| model.stored.clone());
-        self.retry(Method::POST, &key.to_string(), contents).await?;
-        self.model(|model| model.acknowledge(key, self.era, self.clients.now()));
+        let began = self.now();
+        self.record(|bounds, now| bounds.begin_put(key, now));
+        let delivered = self.transport.retry(&self.upload(key), &mut self.rng).await?;
         if key.kind == ObjectKind::Snapshots {
-            self.check_quota(key, &before);
+            self.check_quota(key, began);
         }
+        self.record(|bounds, now| bounds.acknowledge_put(key, delivered.was_retried, now));
+        self.model(|model| model.acknowledge(key, self.era));
         Ok(())
     }
 
-    /// A prune may exceed the quota, but a backup may not. `before` was stored when the upload of its snapshot began.
-    fn check_quota(&self, snapshot: ObjectKey, before: &BTreeSet<ObjectKey>) {
-        let (used, quota) = self.model(|model| (model.bytes_still_stored(before), model.quota_bytes));
-        // A restored home may lack objects.
-        if let Some(quota) = quota.filter(|quota| used > *quota && !self.shared.backups().has_emergencies) {
+    fn upload(&self, key: ObjectKey) -> Call {
+        Call { body: self.contents_of(key), ..Call::new(Method::POST, key) }
+    }
+
+    fn contents_of(&self, key: ObjectKey) -> Bytes {
+        self.model(|model| model.objects[&key].contents.clone())
+    }
+
+    /// A prune may exceed the quota, but a backup may not.
+    fn check_quota(&self, snapshot: ObjectKey, began: Timestamp) {
+        let Some(quota) = self.model(|model| model.quota_bytes) else { return };
+        let counted = self.expected(began).least.into_iter().filter(|key| key.kind != ObjectKind::Locks);
+        let used: u64 = counted.map(|key| self.contents_of(key).len() as u64).sum();
+        if used > quota && !self.is_excused() {
             self.shared.report("quotas-hold", format_args!("{snapshot} was accepted with {used} bytes, and a quota of {quota}"));
         }
     }
 
     pub async fn delete(&mut self, key: ObjectKey) -> Attempt {
-        self.model(|model| model.begin_deletion(key, self.clients.now()));
-        self.retry(Method::DELETE, &key.to_string(), Bytes::new()).await?;
+        self.model(|model| model.begin_deletion(key, self.era, self.now()));
+        self.transport.retry(&Call::new(Method::DELETE, key), &mut self.rng).await?;
+        self.record(|bounds, now| bounds.acknowledge_deletion(key, now));
         Ok(())
     }
 
-    /// Sends the deletion with another credential, which does not allow it.
-    pub async fn try_to_delete_a_snapshot(mut self, credential: Credential) -> Attempt {
-        let snapshot = self.model(|model| model.stored.iter().find(|key| key.kind == ObjectKind::Snapshots).copied());
-        self.credential = credential;
-        self.retry(Method::DELETE, &snapshot.ok_or(OperationOutcome::Skipped)?.to_string(), Bytes::new()).await?;
+    /// The bounds do not learn of it, so a later response is wrong if it succeeds.
+    pub async fn try_to_delete(&mut self, key: ObjectKey) -> Attempt {
+        self.transport.retry(&Call::new(Method::DELETE, key), &mut self.rng).await?;
         Ok(())
     }
 
-    /// The object must exist.
-    pub async fn read(&mut self, key: ObjectKey) -> Attempt {
-        match self.retry(Method::GET, &key.to_string(), Bytes::new()).await {
-            Ok(read) if self.model(|model| model.objects[&key].contents == read) => {}
-            // restic authenticates the remains of a damaged pack.
-            Ok(_) if self.model(|model| model.damaged.contains(&key)) => return Err(OperationOutcome::Unknown(None)),
-            Ok(_) => self.report(format!("a read of {key} returned other bytes than were put")),
-            Err(failure) if failure.is_not_found() => self.report(format!("a snapshot uses {key}, which is not found")),
-            Err(failure) => return Err(failure.into()),
+    /// Like [`try_to_delete`](Self::try_to_delete).
+    pub async fn try_to_put(&mut self, key: ObjectKey) -> Attempt {
+        self.transport.retry(&self.upload(key), &mut self.rng).await?;
+        Ok(())
+    }
+
+    /// Reads all of an object, a part of it or only its size. Returns whether it exists.
+    pub async fn inspect(&mut self, key: ObjectKey) -> Attempt<bool> {
+        let size = self.contents_of(key).len();
+        match self.rng.below(4) {
+            0 => self.stat(key).await,
+            1 => self.read(key, None).await,
+            _ => {
+                let start = self.rng.index(size);
+                let end = start + 1 + self.rng.index(size - start);
+                self.read(key, Some(start..end)).await
+            }
         }
-        Ok(())
     }
 
-    /// A listing must have every object that was acknowledged before it began, and that no client has deleted.
-    pub async fn list(&mut self, kind: ObjectKind) -> Attempt<BTreeSet<ObjectKey>> {
-        let before = self.model(|model| model.stored.clone());
-        let names: Vec<String> = match self.retry(Method::GET, &format!("{}/", kind.name()), Bytes::new()).await {
-            Err(failure) if failure.is_not_found() && self.is_current => Vec::new(),
-            listing => serde_json::from_slice(&listing?).expect("a listing is an array of names"),
+    async fn stat(&mut self, key: ObjectKey) -> Attempt<bool> {
+        let Some(response) = self.fetch(key, &Call::new(Method::HEAD, key)).await? else { return Ok(false) };
+        let size = self.contents_of(key).len().to_string();
+        if response.headers().get(CONTENT_LENGTH).is_none_or(|length| *length != size) {
+            self.report(format!("HEAD does not give the {size} bytes of {key}"));
+        }
+        Ok(true)
+    }
+
+    /// Returns whether the object exists.
+    pub async fn read(&mut self, key: ObjectKey, range: Option<Range<usize>>) -> Attempt<bool> {
+        let contents = self.contents_of(key);
+        let expected = contents.slice(range.clone().unwrap_or(0..contents.len()));
+        let Some(response) = self.fetch(key, &Call { range, ..Call::new(Method::GET, key) }).await? else { return Ok(false) };
+        if *response.body() != expected {
+            // restic authenticates what it reads, so it gets the remains of a damaged pack, and parts of an object without a check.
+            let (device, is_damaged) = self.model(|model| (model.device, model.damaged.contains(&key)));
+            if self.shared.backups().exemptions.excuse_if(is_damaged, device, Cause::DamagedFile) {
+                return Err(OperationOutcome::Unknown(None));
+            }
+            self.report(format!("a read of {key} returned other bytes than were put"));
+        }
+        Ok(true)
+    }
+
+    /// `None` if the object is not found.
+    async fn fetch(&mut self, key: ObjectKey, call: &Call) -> Attempt<Option<Response<Bytes>>> {
+        let began = self.now();
+        let response = match self.transport.retry(call, &mut self.rng).await {
+            Ok(delivered) => Some(delivered.response),
+            Err(failure) if failure.is_not_found() => None,
+            Err(failure) => return Err(self.judge_failure(failure)),
+        };
+        self.compare(began, &response.iter().map(|_| key).collect(), |other| *other == key);
+        Ok(response)
+    }
+
+    pub async fn list(&mut self, kind: ObjectKind) -> Attempt<Keys> {
+        let began = self.now();
+        let call = Call::new(Method::GET, format_args!("{}/", kind.name()));
+        let names: Vec<String> = match self.transport.retry(&call, &mut self.rng).await {
+            Ok(delivered) => serde_json::from_slice(delivered.response.body()).expect("a listing is an array of names"),
+            Err(failure) if failure.is_not_found() && self.transport.is_current => Vec::new(),
+            Err(failure) => return Err(self.judge_failure(failure)),
         };
         let listed = names.iter().map(|name| ObjectKey::parse(kind.name(), name).expect("a listing has IDs")).collect();
-        let expected = self.model(|model| &before & &model.stored);
-        if let Some(missing) = expected.difference(&listed).find(|key| key.kind == kind) {
-            self.report(format!("{missing} was acknowledged, but is not listed"));
-        }
+        self.compare(began, &listed, |key| key.kind == kind);
         Ok(listed)
     }
 
-    /// After each failed upload, restic deletes the object and ignores the result.
-    async fn retry(&mut self, method: Method, path: &str, body: Bytes) -> Result<Bytes, Failure> {
-        let mut attempt = 0;
-        loop {
-            let breaks = self.rng.below(4) == 0;
-            let failure = match self.send(method.clone(), path, body.clone(), breaks).await {
-                Ok(response) => return Ok(response),
-                Err(failure) => failure,
-            };
-            if method == Method::POST {
-                // What has broken the upload often lasts, so the deletion may arrive after the next attempt.
-                let _ignored = self.send(Method::DELETE, path, Bytes::new(), breaks).await;
-            }
-            attempt += 1;
-            if attempt == ATTEMPTS || (self.is_current && failure.is_refusal()) {
-                return Err(failure);
-            }
-            sleep(FIRST_RETRY_DELAY * 2_u32.pow(attempt)).await;
+    fn compare(&self, began: Timestamp, shown: &Keys, is_requested: impl Fn(&ObjectKey) -> bool) {
+        let Expected { least, most } = self.expected(began);
+        if let Some(missing) = least.difference(shown).find(|key| is_requested(key)) {
+            self.report(format!("{missing} was acknowledged, but is not found"));
+        }
+        if let Some(surplus) = shown.difference(&most).next() {
+            self.report(format!("{surplus} is found, although it was deleted, rolled back or refused"));
         }
     }
 
-    async fn send(&mut self, method: Method, path: &str, body: Bytes, breaks: bool) -> Result<Bytes, Failure> {
-        let lifetime = if breaks { Duration::from_millis(self.rng.below(BREAKS_WITHIN_MS)) } else { STUCK_AFTER };
-        let first_server = self.rng.index(1 << 10);
-        let exchange = self.credential.send(self.clients, first_server, self.credential.request(method, path, body));
-        let response = timeout(lifetime, exchange).await.ok().flatten().ok_or(Failure::Broken)?;
-        let status = response.status();
-        let body = response.into_body();
-        if status == StatusCode::OK {
-            return Ok(body);
+    fn judge_failure(&self, failure: Failure) -> OperationOutcome {
+        if let Some(time) = self.past
+            && matches!(&failure, Failure::Status(StatusCode::FORBIDDEN, code) if code == "access_denied")
+        {
+            self.check_expiry(time);
         }
-        self.shared.secrets.check_for_leaks("a refusal for restic", &body);
-        Err(Failure::Status(status, String::from_utf8_lossy(&body).split(':').next().unwrap_or_default().to_owned()))
+        failure.into()
+    }
+
+    /// The fleet says that the trash no longer has the state of this time.
+    pub fn check_expiry(&self, time: Timestamp) {
+        if !self.model(|model| model.bounds.may_have_expired(time, self.now())) {
+            self.report(format!("at {}, the state of {time} has left the trash before its delay has ended", self.now()));
+        }
     }
 }

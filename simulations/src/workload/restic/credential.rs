@@ -1,5 +1,6 @@
 //! What a device knows of its repository, and one request to it.
 
+use std::fmt;
 use std::pin::pin;
 
 use base64::Engine;
@@ -18,6 +19,7 @@ use crate::workload::OFFSITE;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Credential {
+    id: u32,
     destination: u64,
     path: String,
     authorization: String,
@@ -32,6 +34,7 @@ impl Credential {
         let (_, secret) = user_and_secret.split_once(':').expect("the URL has a secret");
         secrets.text(format_args!("a credential for archive {}", issued.archive.id), secret, &[]);
         Self {
+            id: issued.credential.id,
             destination: issued.archive.destination,
             path: location[location.find('/').expect("the URL has a path")..].to_owned(),
             authorization: format!("Basic {}", STANDARD.encode(user_and_secret)),
@@ -67,5 +70,12 @@ impl Credential {
             response = &mut response => response,
             _ = connection => response.await,
         }
+    }
+}
+
+/// Without its secret.
+impl fmt::Display for Credential {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "credential {} for {}", self.id, self.path)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bursar_domain::{ArchiveId, Timestamp};
+use bursar_domain::{ArchiveId, DeviceId, Timestamp};
 use bursar_wire::alerts::{Alert, AlertCondition};
 use bursar_wire::certificates::Certificates;
 use bursar_wire::client::{Answer, ClientError};
@@ -16,6 +16,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::acknowledged::Repository;
+use super::bounds::RollbackOutcome;
 use super::{Attempt, Credential, REPOSITORIES};
 use crate::workload::moves::DESTINATION;
 use crate::workload::{OperationOutcome, Worker};
@@ -24,7 +25,7 @@ use crate::workload::{OperationOutcome, Worker};
 pub(crate) const TRASH_SECONDS: u32 = 15;
 /// They outlast all faults of a plan.
 const ATTEMPTS: u32 = 600;
-const RETRY_DELAY: Duration = Duration::from_millis(500);
+pub(super) const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 impl Worker {
     pub async fn add_repositories(&mut self) -> Result<(), ClientError> {
@@ -40,8 +41,9 @@ impl Worker {
             let path = format!("archives/{}/credentials", issued.archive.id);
             let known: CredentialList = self.client.get(&path, &ReadQuery::default()).await?.json()?;
             self.shared.backups().keeps_device_files = known.items.iter().any(|status| status.address.is_some());
-            let repository = Repository::new(ArchiveId(issued.archive.id), issued.archive.device, credential);
-            self.shared.backups().repositories.push(repository);
+            let device = DeviceId(issued.archive.device);
+            self.shared.backups().devices.insert(device);
+            self.shared.backups().repositories.push(Repository::new(ArchiveId(issued.archive.id), device, credential));
         }
         Ok(())
     }
@@ -140,11 +142,11 @@ impl Worker {
     /// Rolls a repository back by this many milliseconds, and gives its clients a new credential.
     pub(in crate::workload) async fn roll_back(&mut self, by_ms: u32) -> Attempt {
         let (number, to) = ((by_ms % REPOSITORIES) as usize, Timestamp(self.clients.now().0 - u64::from(by_ms)));
-        let (archive, era) = {
+        let archive = {
             let mut backups = self.shared.backups();
             let repository = backups.repositories.get_mut(number).ok_or(OperationOutcome::Skipped)?;
             repository.begin_rollback(to, self.clients.now());
-            (repository.archive, repository.rollbacks.len() - 1)
+            repository.archive
         };
         // A rollback that took effect after the new credential would take its backups away, so its outcome must be known.
         let (path, body, change) = (format!("archives/{}/rollback", archive.0), RollBack { to: rfc3339(to) }, self.next_change());
@@ -153,15 +155,14 @@ impl Worker {
             let response = self.client.post(&path, &body, change.clone()).await;
             let may_have_delayed_attempt = started.elapsed() >= RETRY_DELAY && attempt < ATTEMPTS;
             let is_early = may_have_delayed_attempt && response.as_ref().is_err_and(is_ahead_of_the_ledger);
+            let is_expired = response.as_ref().is_err_and(is_expired);
             outcome = response.map_or_else(OperationOutcome::of, |_| OperationOutcome::Done);
             if !is_early && !matches!(outcome, OperationOutcome::Unknown(_)) {
-                let is_accepted = matches!(outcome, OperationOutcome::Done);
-                if !is_accepted {
-                    self.shared.backups().repositories[number].note_refused_rollback(era);
-                }
+                let known = if outcome == OperationOutcome::Done { RollbackOutcome::Accepted } else { RollbackOutcome::Refused };
+                self.shared.backups().repositories[number].note_rollback(known);
                 self.replace_credential(number, None).await;
-                if is_accepted {
-                    self.shared.backups().repositories[number].note_accepted_rollback(era, self.clients.now());
+                if is_expired {
+                    self.restic(number, by_ms)?.check_expiry(to);
                 }
                 break;
             }
@@ -176,12 +177,16 @@ impl Worker {
             (repository.device, repository.destination)
         };
         let credential = self.issue_credential(device, request_for(destination, access)).await;
-        self.shared.backups().repositories[number].credential = credential;
+        let repository = &mut self.shared.backups().repositories[number];
+        match credential {
+            Some(credential) => repository.use_credential(credential, self.clients.now()),
+            None => repository.credential = None,
+        }
     }
 
     /// The request is refused until the rollback has ended.
-    async fn issue_credential(&mut self, device: u64, body: RequestCredential) -> Option<Credential> {
-        let path = format!("devices/{device}/credentials");
+    async fn issue_credential(&mut self, device: DeviceId, body: RequestCredential) -> Option<Credential> {
+        let path = format!("devices/{}/credentials", device.0);
         for _ in 0..ATTEMPTS {
             let change = self.next_change();
             match self.client.post(&path, &body, change).await {
@@ -192,26 +197,17 @@ impl Worker {
         None
     }
 
-    /// The model does not learn of the attempt, so the checks notice if the snapshot is gone.
-    pub(in crate::workload) async fn delete_without_access(&mut self, choice: u32) -> Attempt {
-        let (archive, device) = self.restic(choice)?.model(|model| (model.archive, model.device));
-        let access = if choice.is_multiple_of(2) { CredentialAccess::Append } else { CredentialAccess::Restore };
-        let (body, change) = (request_for(DESTINATION, Some(access)), self.next_change());
-        let answer = self.client.post(&format!("devices/{device}/credentials"), &body, change).await;
-        let (issued, credential) = self.credential_in(&answer.map_err(OperationOutcome::of)?);
-        // The home needs a moment to learn of it.
-        sleep(RETRY_DELAY).await;
-        let attempt = self.restic(choice)?.try_to_delete_a_snapshot(credential).await;
-        self.delete(&format!("archives/{}/credentials/{}", archive.0, issued.credential.id)).await;
-        attempt
-    }
-
     /// `choice` selects the repository, and whether a mass deletion is accepted or the trash is emptied.
     pub(in crate::workload) async fn release_trash(&mut self, choice: u32) -> Attempt {
-        let archive =
-            self.shared.backups().repositories.get((choice % REPOSITORIES) as usize).map(|repository| repository.archive);
-        let action = if (choice / REPOSITORIES).is_multiple_of(3) { "empty-trash" } else { "accept-deletions" };
-        self.act(&format!("archives/{}/{action}", archive.ok_or(OperationOutcome::Skipped)?.0)).await
+        let number = (choice % REPOSITORIES) as usize;
+        let archive = self.shared.backups().repositories.get(number).ok_or(OperationOutcome::Skipped)?.archive.0;
+        if !(choice / REPOSITORIES).is_multiple_of(3) {
+            return self.act(&format!("archives/{archive}/accept-deletions")).await;
+        }
+        let emptied = self.act(&format!("archives/{archive}/empty-trash")).await;
+        let until = if matches!(emptied, Err(OperationOutcome::Unknown(_))) { Timestamp(u64::MAX) } else { self.clients.now() };
+        self.shared.backups().repositories[number].bounds.give_up_past(until);
+        emptied
     }
 
     /// Registers the secret of a credential that no client gets, so that a leak is noticed. Returns the ID of the credential.
@@ -220,7 +216,7 @@ impl Worker {
         issued.credential.id
     }
 
-    fn credential_in(&self, answer: &Answer) -> (IssuedCredential, Credential) {
+    pub(super) fn credential_in(&self, answer: &Answer) -> (IssuedCredential, Credential) {
         let issued: IssuedCredential = answer.json().expect("the response contains a credential");
         let credential = Credential::of(&issued, &self.shared.secrets);
         (issued, credential)
@@ -231,7 +227,7 @@ pub(crate) fn device_name(number: usize) -> String {
     format!("restic-{number}")
 }
 
-fn request_for(destination: u64, access: Option<CredentialAccess>) -> RequestCredential {
+pub(super) fn request_for(destination: u64, access: Option<CredentialAccess>) -> RequestCredential {
     RequestCredential { destination: Some(destination), access, ..RequestCredential::default() }
 }
 
@@ -239,4 +235,9 @@ fn request_for(destination: u64, access: Option<CredentialAccess>) -> RequestCre
 fn is_ahead_of_the_ledger(error: &ClientError) -> bool {
     let ClientError::Problem { problem, .. } = error else { return false };
     problem.code == "outside_trash" && problem.detail.contains("it is only")
+}
+
+/// Whether the trash no longer reaches back to the time of a request.
+pub(super) fn is_expired(error: &ClientError) -> bool {
+    matches!(error, ClientError::Problem { problem, .. } if problem.code == "outside_trash") && !is_ahead_of_the_ledger(error)
 }

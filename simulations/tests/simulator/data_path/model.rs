@@ -1,4 +1,4 @@
-//! What a repository should show: a list of visible sets.
+//! What a repository should show: the [list of visible sets](Past), with the trash, the restore points and the access of clients.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -7,6 +7,7 @@ use std::{
 };
 
 use bursar_protocol::ArchiveRefusalCode as Code;
+use bursar_simulations::checks::model::{Past, Set};
 
 /// There are only a few, so that they are often uploaded again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,7 +43,7 @@ pub enum Client {
 #[derive(Clone)]
 pub struct Model {
     pub visible: Objects,
-    pub past: BTreeMap<Moment, Objects>,
+    pub past: Past<Moment, Objects>,
     /// Earlier moments have left the trash.
     pub horizon: Moment,
     /// Earlier ones had left the trash of a former home, so the ledger allows no rollback to them.
@@ -64,9 +65,11 @@ pub struct Rollback {
 
 impl Model {
     pub fn empty(horizon: Moment) -> Self {
+        let mut past = Past::default();
+        past.show(horizon, Objects::NONE);
         Self {
             visible: Objects::NONE,
-            past: BTreeMap::from([(horizon, Objects::NONE)]),
+            past,
             horizon,
             complete_from: horizon,
             points: BTreeMap::new(),
@@ -99,20 +102,16 @@ impl Model {
 
     /// The last recorded moment up to this one, unless it has left the trash.
     pub fn reachable(&self, moment: Moment) -> Option<Moment> {
-        self.past.range(..=moment).next_back().map(|(moment, _)| *moment).filter(|moment| *moment >= self.earliest())
+        self.past.moments(..=moment).next_back().filter(|moment| *moment >= self.earliest())
     }
 
     pub fn earliest(&self) -> Moment {
         self.horizon.max(self.complete_from)
     }
 
-    fn at(&self, moment: Moment) -> Objects {
-        self.past.range(..=moment).next_back().map_or(Objects::NONE, |(_, objects)| *objects)
-    }
-
     /// The objects that are visible at some time from `moment` on.
     pub fn ever_visible(&self, moment: Moment) -> Objects {
-        self.past.range(moment..).fold(self.visible, |objects, (_, visible)| objects | *visible)
+        self.past.moments(moment..).fold(self.visible, |objects, moment| objects | self.past.at(moment))
     }
 
     /// The visible objects, the trash and the restore points.
@@ -124,24 +123,23 @@ impl Model {
     pub fn differences(&self, other: &Self) -> Objects {
         let in_one = |own: Objects, of_other: Objects| (own - of_other) | (of_other - own);
         let mut differences = in_one(self.visible, other.visible) | in_one(self.needed(), other.needed());
-        for moment in self.past.keys().chain(other.past.keys()) {
-            differences |= in_one(self.at(*moment), other.at(*moment));
+        for moment in self.past.moments(..).chain(other.past.moments(..)) {
+            differences |= in_one(self.past.at(moment), other.past.at(moment));
         }
         differences
     }
 
     pub fn lose(&mut self, lost: Objects) {
         self.given_up |= lost;
-        for objects in self.past.values_mut().chain(self.points.values_mut()).chain([&mut self.visible]) {
+        self.past.lose(&lost);
+        for objects in self.points.values_mut().chain([&mut self.visible]) {
             *objects = *objects - lost;
         }
     }
 
     /// A mirror has not changed in the moments that it has missed.
     pub fn replacing(mut self, home: &Self) -> Self {
-        for moment in home.past.keys().filter(|moment| **moment >= self.horizon) {
-            self.past.insert(*moment, self.at(*moment));
-        }
+        self.past.combine(&home.past, self.horizon, |own, _| *own);
         Self { refuses_deletions: home.refuses_deletions, complete_from: home.earliest(), ..self }
     }
 
@@ -149,15 +147,14 @@ impl Model {
     pub fn repeat_rollbacks_of(&mut self, other: &Self) {
         let Some(&first) = other.rollbacks.difference(&self.rollbacks).next() else { return };
         for Rollback { at, to } in (&self.rollbacks | &other.rollbacks).split_off(&first) {
-            self.visible = self.at(to);
-            self.past.split_off(&at);
-            self.past.insert(at, self.visible);
+            self.past.roll_back(at, to);
+            self.visible = self.past.latest();
         }
     }
 
     /// At each moment, it shows what either has shown.
     pub fn join(&mut self, other: &Self) {
-        self.take_past(other, |own, of_other| own | of_other);
+        self.take_past(other, Set::or);
         self.visible |= other.visible;
     }
 
@@ -167,14 +164,12 @@ impl Model {
     }
 
     pub fn catch_up_with(&mut self, other: &Self) {
-        self.take_past(other, |_, of_other| of_other);
+        self.take_past(other, |_, of_other| *of_other);
         self.visible = other.visible;
     }
 
-    fn take_past(&mut self, other: &Self, combine: fn(Objects, Objects) -> Objects) {
-        let moments = self.past.keys().chain(other.past.keys()).filter(|moment| **moment >= self.earliest());
-        let combined: Vec<_> = moments.map(|moment| (*moment, combine(self.at(*moment), other.at(*moment)))).collect();
-        self.past.extend(combined);
+    fn take_past(&mut self, other: &Self, combine: fn(&Objects, &Objects) -> Objects) {
+        self.past.combine(&other.past, self.earliest(), combine);
         self.rollbacks.extend(&other.rollbacks);
         for (moment, objects) in &other.points {
             *self.points.entry(*moment).or_default() |= *objects;
@@ -197,6 +192,20 @@ impl Objects {
 
     pub fn iter(self) -> impl Iterator<Item = Object> {
         Object::ALL.into_iter().filter(move |object| self.contains(*object))
+    }
+}
+
+impl Set for Objects {
+    fn or(&self, other: &Self) -> Self {
+        *self | *other
+    }
+
+    fn and(&self, other: &Self) -> Self {
+        *self & *other
+    }
+
+    fn without(&self, other: &Self) -> Self {
+        *self - *other
     }
 }
 

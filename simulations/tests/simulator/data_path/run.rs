@@ -304,7 +304,7 @@ impl Run {
 
     async fn roll_back(&mut self, at: Moment, to: Moment) -> Verdict {
         let Some(to) = self.model.reachable(to) else { return Ok(()) };
-        self.model.visible = self.model.past[&to];
+        self.model.visible = self.model.past.at(to);
         self.model.rollbacks.insert(Rollback { at, to });
         self.note_change();
         self.fleet.order_rollback(to);

@@ -16,6 +16,7 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use super::{Attempt, NO_TARGET, Operator, id_in, one_of};
+use crate::checks::exemptions::Cause;
 use crate::checks::invariants::has_objects;
 use crate::faults::nemesis::run_fault;
 use crate::faults::points::Crash;
@@ -94,7 +95,7 @@ impl Operator<'_> {
         let abandon = format!("store-points/{}/abandon", row.id.0);
         self.refused(self.act(&abandon).await, &["store_point_readable"])?;
 
-        self.system.workload().backups().has_emergencies = true;
+        self.system.workload().backups().expect_loss_of_disk(&state, row.id, Cause::LostHome);
         let pulled = self.pull_disk(row).await?;
         let before = self.state();
         let held: Vec<_> =
@@ -138,11 +139,12 @@ impl Operator<'_> {
     /// The delay of the trash protects the whole repository, unless an operator overrides it.
     pub(super) async fn purge_repository(&self) -> Attempt {
         let repository = self.system.workload().backups().repositories.pop().ok_or(NO_TARGET)?;
+        self.system.workload().backups().devices.remove(&repository.device);
         let path = format!("archives/{}", repository.archive.0);
         if self.state().level() >= Level::SEVENTH {
             self.try_to_delete_under_lock(&path, repository.destination).await?;
         }
-        self.act(&format!("devices/{}/deactivate", repository.device)).await?;
+        self.act(&format!("devices/{}/deactivate", repository.device.0)).await?;
         self.refused(self.act(&format!("{path}/purge")).await, &["trash_delay"])?;
         self.act(&format!("{path}/purge-without-delay")).await?;
         self.until("the repository is deleted", async || Ok(self.state().archives().get(repository.archive).is_none())).await

@@ -18,6 +18,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::{Attempt, NO_TARGET, Operator, one_of};
+use crate::checks::exemptions::Cause;
 use crate::checks::invariants::{
     DUPLICATES, StoredFile, directory_of_copy, file_of_object, lasting_files, object_of_file, sources,
 };
@@ -52,7 +53,7 @@ impl Operator<'_> {
         self.let_clients_work().await;
         self.until_caught_up().await?;
 
-        self.expect_loss(side);
+        self.expect_loss(&row, Cause::OlderHome);
         let _active_fault = self.simulation.fault_log.begin(&FaultKind::PowerLoss { host: server.host.name().to_owned() });
         // The operating system's writeback. Otherwise the server's own inventories would lose their last changes, too.
         disks.volumes().open(Path::new("/"))?.sync_file_system()?;
@@ -73,7 +74,7 @@ impl Operator<'_> {
         let row = self.disk_with(Side::Mirror, choice).ok_or(NO_TARGET)?;
         let (pulled, ()) = tokio::join!(biased; self.pull_during_work(&row), self.let_clients_work());
         pulled?;
-        self.expect_loss(Side::Mirror);
+        self.expect_loss(&row, Cause::LostMirror);
         self.destroy_disk(&row).await?;
         self.add_spare_disk(&row).await?;
         self.until_caught_up().await?;
@@ -103,7 +104,7 @@ impl Operator<'_> {
     /// Returns when the homes are rebuilt. The backups that the loss has interrupted keep retrying meanwhile.
     async fn lose_and_promote(&self, row: &StorePoint, choice: u64, returns: bool) -> Attempt<(Pulled, Vec<Remainder>)> {
         let pulled = self.pull_during_work(row).await?;
-        self.expect_loss(Side::Source);
+        self.expect_loss(row, Cause::LostHome);
         let spare = self.add_spare_disk(row).await?;
         let lost = self.remainders(|source| source.home.store_point == row.id);
         if !returns {
@@ -175,8 +176,6 @@ impl Operator<'_> {
         let Some(first) = returned.first() else { return Ok(()) };
         self.until_alert("failback_needed").await?;
         self.refused(self.act(&format!("archives/{}/failback", first.mirror.0)).await, &["cannot_fail_back"])?;
-        // Objects come back that only one side has deleted.
-        self.expect_loss(Side::Source);
         for Remainder { source, mirror, files: at_promotion } in &returned {
             let state = self.state();
             let mut files = lasting_files(&state, self.fleet, state.archives().get(*mirror).ok_or("a successor is gone")?);
@@ -185,6 +184,7 @@ impl Operator<'_> {
                 let at_home = lasting_files(&state, self.fleet, state.archives().get(source.id).ok_or("a former home is gone")?);
                 files.retain(|file, _| at_home.contains_key(file) || !self.is_pruned(*mirror, file));
             }
+            self.system.workload().backups().exemptions.grant(source.device, Cause::Failback);
             self.act(&format!("archives/{}/failback", source.id.0)).await?;
             if source.repository.is_some() {
                 self.try_rollback_during_failback(source.id).await?;
@@ -329,10 +329,9 @@ impl Operator<'_> {
     }
 
     /// Until the mirrors have caught up, only one of the two copies need have an object.
-    fn expect_loss(&self, side: Side) {
-        let mut backups = self.system.workload().backups();
-        (backups.has_emergencies, backups.mirrors.are_harmed) = (true, side == Side::Mirror);
-        backups.repositories.iter_mut().for_each(|repository| repository.is_scattered = true);
+    fn expect_loss(&self, disk: &StorePoint, cause: Cause) {
+        let state = self.state();
+        self.system.workload().backups().expect_loss_of_disk(&state, disk.id, cause);
     }
 
     /// For the lost sources whose first copy has finished.
@@ -357,7 +356,7 @@ impl Operator<'_> {
     fn accept_loss_of_snapshots(&self, Remainder { source, files, .. }: &Remainder) {
         if let Some(number) = self.repository_of(source.id) {
             let kept = files.keys().filter_map(|name| Some(StoredFile::parse(name)?.key)).collect();
-            self.system.workload().backups().repositories[number].keep_only(&kept);
+            self.system.workload().backups().repositories[number].keep_only(&kept, self.simulation.now());
         }
     }
 
@@ -391,9 +390,7 @@ impl Operator<'_> {
                 .map(|()| true)
                 .map_err(|broken| broken.detail.into())
         };
-        self.until_within(FINISHED_WITHIN, "the mirrors have caught up", have_caught_up).await?;
-        self.system.workload().backups().mirrors.are_harmed = false;
-        Ok(())
+        self.until_within(FINISHED_WITHIN, "the mirrors have caught up", have_caught_up).await
     }
 }
 

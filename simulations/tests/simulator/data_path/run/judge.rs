@@ -16,8 +16,8 @@ impl Run {
             self.model = alternative.ok_or(finding)?;
             self.compare_home(open).await?;
         }
-        if self.model.past.values().next_back() != Some(&self.model.visible) {
-            self.model.past.insert(entry.moment, self.model.visible);
+        if self.model.past.latest() != self.model.visible {
+            self.model.past.show(entry.moment, self.model.visible);
         }
         self.compare_points(entry.step, open).await?;
         self.check_refusals().await?;
@@ -46,12 +46,13 @@ impl Run {
     }
 
     async fn compare_past(&mut self, open: Objects) -> Verdict {
-        for (moment, expected) in self.model.past.clone().split_off(&self.model.earliest()) {
+        for moment in Vec::from_iter(self.model.past.moments(self.model.earliest()..)) {
+            let expected = self.model.past.at(moment);
             let seen = self.list(Side::Home, Client::RestoreAt(moment)).await?;
             if seen - open != expected - open {
                 return Err(format!("for the end of step {moment}, the home shows {seen:?}, not {expected:?}"));
             }
-            self.model.past.insert(moment, seen);
+            self.model.past.show(moment, seen);
         }
         Ok(())
     }
@@ -99,7 +100,11 @@ impl Run {
     }
 
     async fn restore(&self) -> Verdict {
-        let past = self.model.past.range(self.model.earliest()..).map(|(moment, objects)| (Client::RestoreAt(*moment), *objects));
+        let past = self
+            .model
+            .past
+            .moments(self.model.earliest()..)
+            .map(|moment| (Client::RestoreAt(moment), self.model.past.at(moment)));
         let points = self.model.points.iter().map(|(moment, objects)| (Client::RestorePoint(*moment), *objects));
         for (client, objects) in past.chain(points).chain([(Client::Restore, self.model.visible)]) {
             let device = self.fleet.device(Side::Home, client);

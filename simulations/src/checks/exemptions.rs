@@ -1,0 +1,130 @@
+//! What the invariants of archives excuse. Each exemption names the device whose archive it covers, and the fault that explains it.
+//!
+//! An invariant asks for an exemption only after it has found a violation. So the trace, and with it the coverage, counts real uses.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use bursar_domain::DeviceId;
+use serde::Deserialize;
+
+/// The fault that explains an exemption.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Cause {
+    /// The authority has lost its history while the archive was placed, moved or mirrored, or had a leftover.
+    LostHistory,
+    /// The disk of the home has returned in an older state.
+    OlderHome,
+    /// The home has vanished with its disk, and its mirror or the returning disk replaces it.
+    LostHome,
+    /// The home had vanished with its site, and now takes what its successor has.
+    Failback,
+    /// The disk of the mirror has vanished, or has returned in an older state.
+    LostMirror,
+    /// A bit of one object has flipped, or its file has vanished.
+    DamagedFile,
+    /// A disk with a copy of the archive has failed, so objects were unreadable.
+    FailedDisk,
+    /// Neither disk had room for the record of a deletion, so the object counts as missing.
+    FullDisks,
+}
+
+impl Cause {
+    /// Whether the home can lack objects that another copy has.
+    const fn affects_home(self) -> bool {
+        matches!(self, Self::LostHistory | Self::OlderHome | Self::LostHome | Self::Failback)
+    }
+
+    /// Whether a copy that has missed deletions can become the home, or be merged into it.
+    const fn brings_objects_back(self) -> bool {
+        matches!(self, Self::LostHistory | Self::LostHome | Self::Failback)
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Exemption {
+    pub device: DeviceId,
+    pub cause: Cause,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Exemptions {
+    granted: BTreeSet<Exemption>,
+    /// Those that were used, each with whether the trace has it.
+    used: Mutex<BTreeMap<Exemption, bool>>,
+}
+
+impl Exemptions {
+    pub fn grant(&mut self, device: DeviceId, cause: Cause) {
+        self.granted.insert(Exemption { device, cause });
+    }
+
+    /// Ends all exemptions. Returns the devices whose deleted objects may have come back.
+    pub fn end(&mut self) -> BTreeSet<DeviceId> {
+        let ended = std::mem::take(&mut self.granted).into_iter();
+        ended.filter(|exemption| exemption.cause.brings_objects_back()).map(|exemption| exemption.device).collect()
+    }
+
+    pub fn excuse_home(&self, device: DeviceId) -> bool {
+        self.excuse(device, Cause::affects_home)
+    }
+
+    pub fn excuse_lost_mirror(&self, device: DeviceId) -> bool {
+        self.excuse(device, |cause| cause == Cause::LostMirror)
+    }
+
+    pub fn excuse_any_copy(&self, device: DeviceId) -> bool {
+        self.excuse(device, |_| true)
+    }
+
+    fn excuse(&self, device: DeviceId, explains: impl Fn(Cause) -> bool) -> bool {
+        let found = self.granted.iter().find(|exemption| exemption.device == device && explains(exemption.cause));
+        found.is_some_and(|exemption| self.excuse_if(true, device, exemption.cause))
+    }
+
+    /// For a fault that the caller has looked up itself. Returns `applies`.
+    pub fn excuse_if(&self, applies: bool, device: DeviceId, cause: Cause) -> bool {
+        if applies {
+            self.used().entry(Exemption { device, cause }).or_default();
+        }
+        applies
+    }
+
+    /// Those that were used for the first time since the last call.
+    pub fn take_first_uses(&self) -> Vec<Exemption> {
+        let mut first_uses = Vec::new();
+        for (exemption, is_traced) in self.used().iter_mut() {
+            if !std::mem::replace(is_traced, true) {
+                first_uses.push(*exemption);
+            }
+        }
+        first_uses
+    }
+
+    fn used(&self) -> MutexGuard<'_, BTreeMap<Exemption, bool>> {
+        self.used.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DEVICE: DeviceId = DeviceId(1);
+
+    #[test]
+    fn exemption_covers_one_copy_of_one_device_until_it_ends() {
+        let mut exemptions = Exemptions::default();
+        exemptions.grant(DEVICE, Cause::OlderHome);
+
+        assert!(!exemptions.excuse_home(DeviceId(2)));
+        assert!(!exemptions.excuse_lost_mirror(DEVICE));
+        assert_eq!(exemptions.take_first_uses(), []);
+        assert!(exemptions.excuse_home(DEVICE));
+        assert_eq!(exemptions.take_first_uses(), [Exemption { device: DEVICE, cause: Cause::OlderHome }]);
+
+        assert_eq!(exemptions.end(), BTreeSet::new(), "an older disk brings no deleted object back");
+        assert!(!exemptions.excuse_home(DEVICE));
+    }
+}

@@ -1,0 +1,69 @@
+//! `no-false-damage`: an archive is reported as damaged only if a fault explains it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bursar_domain::archive::{Archive, Damage};
+use bursar_domain::{ArchiveId, DeviceId, State};
+
+use super::archives::store_point_of;
+use super::repositories::StoredFile;
+use super::{FaultContext, InvariantViolation, broken};
+use crate::checks::exemptions::Cause;
+use crate::system::fleet::Fleet;
+use crate::workload::Backups;
+
+#[derive(Debug, Default)]
+pub(super) struct DamageReports {
+    judged: BTreeMap<ArchiveId, Damage>,
+    /// Where each device has had a home or a mirror. Damage is passed on to the next copy.
+    disks: BTreeMap<DeviceId, BTreeSet<Disk>>,
+}
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Disk {
+    process: String,
+    path: String,
+}
+
+impl DamageReports {
+    pub(super) fn check_new(
+        &mut self,
+        state: &State,
+        fleet: &Fleet,
+        backups: &Backups,
+        faults: &dyn FaultContext,
+    ) -> Result<(), InvariantViolation> {
+        for archive in backups.archives(state) {
+            let process = fleet.process_of(archive.home.server).to_owned();
+            let disks = self.disks.entry(archive.device).or_default();
+            disks.insert(Disk { process, path: store_point_of(state, archive.home).path.to_string() });
+            let Some(damage) = &archive.damage else {
+                self.judged.remove(&archive.id);
+                continue;
+            };
+            if self.judged.insert(archive.id, damage.clone()).as_ref() == Some(damage) {
+                continue;
+            }
+            let has_failed = disks.iter().any(|disk| faults.archive_disk_ever_failed(&disk.process, &disk.path));
+            let were_full = disks.iter().any(|disk| faults.both_inventories_ever_failed(&disk.process, &disk.path));
+            let exemptions = &backups.exemptions;
+            let is_explained = exemptions.excuse_if(is_injected(archive, damage, backups), archive.device, Cause::DamagedFile)
+                || exemptions.excuse_any_copy(archive.device)
+                || exemptions.excuse_if(has_failed, archive.device, Cause::FailedDisk)
+                || exemptions.excuse_if(were_full, archive.device, Cause::FullDisks);
+            if !is_explained {
+                return Err(broken("no-false-damage", format!("no fault explains the damage {damage:?} of {}", archive.id)));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn is_injected(archive: &Archive, damage: &Damage, backups: &Backups) -> bool {
+    let Damage::Objects { first, .. } = damage else { return false };
+    match backups.repositories.iter().find(|repository| repository.device == archive.device) {
+        Some(repository) => StoredFile::of_object(first).is_some_and(|file| repository.damaged.contains(&file.key)),
+        // Each name is used once, in all archives.
+        None => backups.damaged.iter().map(|(_, name)| name).chain(&backups.mirrors.damaged).any(|name| name.as_str() == first),
+    }
+}
