@@ -39,6 +39,8 @@ pub(crate) struct Runs {
     refused_at: Option<Instant>,
     /// restic deletes a lock that it could not store. That is not the end of a run.
     refused_locks: BTreeSet<Hash>,
+    /// The locks of writers that have arrived here. If the response is lost, restic deletes its lock and stores it again.
+    stored_locks: BTreeSet<Hash>,
     /// The locks of the former home that their runs have deleted.
     ended: BTreeSet<Hash>,
     /// The locks that were stored with a credential that cannot write.
@@ -120,6 +122,7 @@ impl Runs {
         if can_write {
             self.began_without_lock_at = None;
             self.opened_at = None;
+            remember(&mut self.stored_locks, lock);
         } else {
             remember(&mut self.locks_of_readers, lock);
         }
@@ -151,7 +154,7 @@ impl Runs {
 
     pub(super) fn check_write(&mut self, fence: Fence<'_>, key: ObjectKey) -> Result<(), Fenced> {
         if key.kind == ObjectKind::Locks {
-            return self.check_lock(fence).inspect_err(|_| remember(&mut self.refused_locks, key.id));
+            return self.check_lock(fence, key.id).inspect_err(|_| remember(&mut self.refused_locks, key.id));
         }
         // `restic init` takes no lock.
         let needs_lock = !matches!(key.kind, ObjectKind::Config | ObjectKind::Keys);
@@ -166,7 +169,7 @@ impl Runs {
         Err(Fenced { refusal: refusal(fence.restriction), finding: takes_no_locks.then_some(Finding::RunWithoutLock) })
     }
 
-    fn check_lock(&mut self, fence: Fence<'_>) -> Result<(), Fenced> {
+    fn check_lock(&mut self, fence: Fence<'_>, lock: Hash) -> Result<(), Fenced> {
         let is_opening = self.is_opening();
         let is_retrying = is_within(self.refused_at, RETRY_PAUSE_MAX);
         let remaining = fence.earlier_locks.iter().filter(|lock| !self.ended.contains(lock)).count();
@@ -174,6 +177,7 @@ impl Runs {
         let are_ending = !fence.earlier_locks.is_empty() && remaining <= usize::from(self.refused_at.is_some());
         let finding = match fence.restriction {
             Restriction::NeedsLock if fence.is_locked || (is_opening && !is_retrying) => return Ok(()),
+            Restriction::NeedsLock if self.stored_locks.contains(&lock) => return Ok(()),
             Restriction::NeedsLock if is_opening => None,
             Restriction::EarlierRuns if is_opening && are_ending => (!is_retrying).then_some(Finding::EarlierRunsEnded),
             restriction => {
@@ -232,6 +236,19 @@ mod tests {
         for key in [lock(2), INDEX] {
             assert_eq!(refused(runs.check_write(UNLOCKED, key)), Some((Code::AccessDenied, None)));
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn run_stores_its_lock_again_after_a_lost_response() {
+        let mut runs = Runs::default();
+        runs.listed(ObjectKind::Locks, UNLOCKED);
+        assert_eq!(refused(runs.check_write(UNLOCKED, lock(1))), None);
+        runs.lock_stored(lock(1).id, true);
+
+        assert_eq!(runs.lock_deleted(LOCKED, lock(1).id, true), None);
+
+        assert_eq!(refused(runs.check_write(UNLOCKED, lock(1))), None);
+        assert_eq!(refused(runs.check_write(UNLOCKED, lock(2))), Some((Code::AccessDenied, None)));
     }
 
     #[test]
