@@ -45,12 +45,17 @@ pub fn compare(observed: &ClockOffsets) -> Comparison {
     if observed.voters <= 1 {
         return Comparison::Alone;
     }
-    let Some([earlier, later]) = middle(observed) else { return Comparison::TooFew };
-    match (is_near(earlier, 0), is_near(later, 0)) {
-        (true, true) => Comparison::Confirmed,
-        (false, false) if earlier.signum() == later.signum() => Comparison::Wrong { ahead_ms: earlier },
-        _ => Comparison::Undecided { earlier_ms: earlier, later_ms: later },
+    let Some(middle) = Middle::of_all_voters(observed) else { return Comparison::TooFew };
+    if is_near(middle.earlier, 0) && is_near(middle.later, 0) {
+        return Comparison::Confirmed;
     }
+    if middle.excludes_leader() && is_near(middle.earlier, middle.later) {
+        return Comparison::Wrong { ahead_ms: middle.earlier };
+    }
+    // A node without a confirmed time takes one of these, so neither may come from a single wrong clock of another node. Its own
+    // clock counts if that may be the median, because a time that is too early can be corrected.
+    let answered = Middle::of(&sorted_clocks(observed), 0);
+    Comparison::Undecided { earlier_ms: answered.earlier.min(middle.earlier.max(0)), later_ms: answered.later }
 }
 
 /// Whether more than half of all voters agree with the leader's clock, so that no further answer can change the result.
@@ -60,18 +65,35 @@ pub fn is_settled(observed: &ClockOffsets) -> bool {
     agreeing > observed.voters / 2
 }
 
-/// The two clocks between which the median of all voters lies, whatever the silent ones show. Otherwise a minority of wrong clocks
-/// could decide. Both are the same if an odd number of voters have all answered. `None` if too few answered.
-fn middle(observed: &ClockOffsets) -> Option<[i64; 2]> {
-    let ClockOffsets { voters, ahead_ms } = observed;
-    let mut clocks: Vec<i64> = ahead_ms.values().copied().chain([0]).collect();
-    if clocks.len() <= voters / 2 {
-        return None;
+/// The two clocks between which the median lies. Both are the same if an odd number of voters have all answered.
+#[derive(Clone, Copy)]
+struct Middle {
+    earlier: i64,
+    later: i64,
+}
+
+impl Middle {
+    /// Whatever the silent voters show. Otherwise a minority of wrong clocks could decide. `None` if too few answered.
+    fn of_all_voters(observed: &ClockOffsets) -> Option<Self> {
+        let clocks = sorted_clocks(observed);
+        (clocks.len() > observed.voters / 2).then(|| Self::of(&clocks, observed.voters.saturating_sub(clocks.len())))
     }
+
+    fn of(sorted_clocks: &[i64], silent: usize) -> Self {
+        let voters = sorted_clocks.len() + silent;
+        Self { earlier: sorted_clocks[(voters - 1) / 2 - silent], later: sorted_clocks[voters / 2] }
+    }
+
+    fn excludes_leader(self) -> bool {
+        !is_near(self.earlier, 0) && !is_near(self.later, 0) && self.earlier.signum() == self.later.signum()
+    }
+}
+
+/// With that of the leader.
+fn sorted_clocks(observed: &ClockOffsets) -> Vec<i64> {
+    let mut clocks: Vec<i64> = observed.ahead_ms.values().copied().chain([0]).collect();
     clocks.sort_unstable();
-    let voters = clocks.len().max(*voters);
-    let silent = voters - clocks.len();
-    Some([clocks[(voters - 1) / 2 - silent], clocks[voters / 2]])
+    clocks
 }
 
 const fn is_near(median: i64, clock: i64) -> bool {
@@ -81,12 +103,9 @@ const fn is_near(median: i64, clock: i64) -> bool {
 /// The voters to which the leader can transfer the leadership, because their clocks are close to the quorum's median. Empty if
 /// the leader's own clock is close enough or too few voters answered. With only two clocks it is unknown which one is wrong.
 pub fn transfer_targets(observed: &ClockOffsets) -> Vec<AuthorityNodeId> {
-    let Some(middle) = middle(observed) else { return Vec::new() };
-    if !matches!(compare(observed), Comparison::Wrong { .. }) {
-        return Vec::new();
-    }
+    let Some(middle) = Middle::of_all_voters(observed).filter(|middle| middle.excludes_leader()) else { return Vec::new() };
     // A node that is close to either of the two qualifies.
-    let is_near = |clock: i64| middle.iter().any(|median| is_near(*median, clock));
+    let is_near = |clock: i64| is_near(middle.earlier, clock) || is_near(middle.later, clock);
     observed.ahead_ms.iter().filter(|(_, ahead)| is_near(**ahead)).map(|(node, _)| *node).collect()
 }
 
@@ -118,14 +137,24 @@ mod tests {
     }
 
     #[test]
-    fn two_wrong_clocks_of_five_decide_nothing_while_two_voters_are_silent() {
-        for ahead_ms in [[90_000, 90_000], [0, 90_000], [-90_000, 90_000]] {
-            let expected = Comparison::Undecided { earlier_ms: ahead_ms[0].min(0), later_ms: 90_000 };
-            assert_eq!(compare(&observed(5, &ahead_ms)), expected);
-            assert_eq!(transfer_targets_of(5, &ahead_ms), NONE);
-        }
+    fn minority_of_wrong_clocks_decides_nothing() {
+        assert_eq!(compare(&observed(5, &[90_000, 90_000])), Comparison::Undecided { earlier_ms: 0, later_ms: 90_000 });
+        assert_eq!(transfer_targets_of(5, &[90_000, 90_000]), NONE);
         assert_eq!(compare(&observed(5, &[0, 0])), Comparison::Confirmed);
         assert_eq!(compare(&observed(5, &[90_000; 3])), Comparison::Wrong { ahead_ms: 90_000 });
+    }
+
+    #[test]
+    fn second_wrong_clock_does_not_correct_the_leader() {
+        let expected = Comparison::Undecided { earlier_ms: 60_000, later_ms: 90_000 };
+        assert_eq!(compare(&observed(5, &[60_000, 90_000, 90_000])), expected);
+    }
+
+    #[test]
+    fn single_wrong_clock_is_no_candidate_for_the_time() {
+        for wrong_ms in [-90_000, 90_000] {
+            assert_eq!(compare(&observed(5, &[0, wrong_ms])), Comparison::Undecided { earlier_ms: 0, later_ms: 0 });
+        }
     }
 
     #[test]
