@@ -334,6 +334,7 @@ pub async fn run_extended(
     };
     if tokio::time::timeout(DRAIN_TIMEOUT, drained).await.is_err() {
         warn!("connections were still open at the shutdown timeout");
+        peer_trigger.request();
     }
     node.shutdown().await;
     if let Err(reason) = &ended {
