@@ -14,14 +14,23 @@ use serde::Deserialize;
 pub(crate) enum Cause {
     /// The authority has lost its history while the archive was placed, moved or mirrored, or had a leftover.
     LostHistory,
+    /// The authority has lost its history, so it refuses deletions until it knows all copies, and may not know a credential.
+    NewEpoch,
+    /// A server that has not learned of a new cluster key refuses the credentials that were issued with it.
+    RotatedKey,
     /// The disk of the home has returned in an older state.
     OlderHome,
-    /// The home has vanished with its disk, and its mirror or the returning disk replaces it.
+    /// The disk of the home was abandoned, and is attached again.
+    AbandonedHome,
+    /// The home has vanished with its disk, and its mirror replaces it.
     LostHome,
     /// The home had vanished with its site, and now takes what its successor has.
     Failback,
     /// The disk of the mirror has vanished, or has returned in an older state.
     LostMirror,
+    /// Since a promotion, the credential gets a first lock only after a look at the locks. A home that restarts or moves between the
+    /// two forgets that look.
+    FencedCredential,
     /// A bit of one object has flipped, or its file has vanished.
     DamagedFile,
     /// A disk with a copy of the archive has failed, so objects were unreadable.
@@ -33,12 +42,17 @@ pub(crate) enum Cause {
 impl Cause {
     /// Whether the home can lack objects that another copy has.
     const fn affects_home(self) -> bool {
-        matches!(self, Self::LostHistory | Self::OlderHome | Self::LostHome | Self::Failback)
+        matches!(self, Self::LostHistory | Self::OlderHome | Self::AbandonedHome | Self::LostHome | Self::Failback)
     }
 
     /// Whether a copy that has missed deletions can become the home, or be merged into it.
-    const fn brings_objects_back(self) -> bool {
+    pub const fn brings_objects_back(self) -> bool {
         matches!(self, Self::LostHistory | Self::LostHome | Self::Failback)
+    }
+
+    /// Whether credentials are kept although a run of restic may have begun at another home.
+    pub const fn fences_credentials(self) -> bool {
+        self.brings_objects_back() || matches!(self, Self::AbandonedHome)
     }
 }
 
@@ -60,10 +74,9 @@ impl Exemptions {
         self.granted.insert(Exemption { device, cause });
     }
 
-    /// Ends all exemptions. Returns the devices whose deleted objects may have come back.
-    pub fn end(&mut self) -> BTreeSet<DeviceId> {
-        let ended = std::mem::take(&mut self.granted).into_iter();
-        ended.filter(|exemption| exemption.cause.brings_objects_back()).map(|exemption| exemption.device).collect()
+    /// Ends all exemptions, and returns them.
+    pub fn end(&mut self) -> BTreeSet<Exemption> {
+        std::mem::take(&mut self.granted)
     }
 
     pub fn excuse_home(&self, device: DeviceId) -> bool {
@@ -75,7 +88,11 @@ impl Exemptions {
     }
 
     pub fn excuse_any_copy(&self, device: DeviceId) -> bool {
-        self.excuse(device, |_| true)
+        self.excuse(device, |cause| cause.affects_home() || cause == Cause::LostMirror)
+    }
+
+    pub fn excuse_refusal(&self, device: DeviceId) -> bool {
+        self.excuse(device, |cause| cause.affects_home() || matches!(cause, Cause::NewEpoch | Cause::RotatedKey))
     }
 
     fn excuse(&self, device: DeviceId, explains: impl Fn(Cause) -> bool) -> bool {
@@ -124,7 +141,7 @@ mod tests {
         assert!(exemptions.excuse_home(DEVICE));
         assert_eq!(exemptions.take_first_uses(), [Exemption { device: DEVICE, cause: Cause::OlderHome }]);
 
-        assert_eq!(exemptions.end(), BTreeSet::new(), "an older disk brings no deleted object back");
+        exemptions.end();
         assert!(!exemptions.excuse_home(DEVICE));
     }
 }

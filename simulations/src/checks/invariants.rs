@@ -4,6 +4,7 @@
 //! everything is checked.
 
 mod alarms;
+mod alerts;
 mod archives;
 mod certificates;
 mod cleanups;
@@ -46,6 +47,7 @@ use std::fmt;
 
 use bursar_domain::Revision;
 
+use crate::plan::Plan;
 use crate::simulation::Simulation;
 use crate::system::fleet::Fleet;
 use crate::workload::followers::Follower;
@@ -147,6 +149,7 @@ pub struct Invariants {
     retired_cas: certificates::RetiredCas,
     repository_terms: repository_terms::RepositoryTerms,
     cleanups: cleanups::Cleanups,
+    raised_alerts: alerts::RaisedAlerts,
     quotas: quotas::Quotas,
     damage_reports: damage::DamageReports,
     mirrored_objects: mirrors::MirroredObjects,
@@ -227,6 +230,21 @@ impl Invariants {
     /// Checks that the leader stays while nothing disturbs it, and is replaced in time otherwise.
     pub fn check_leadership(&mut self, fleet: &Fleet, simulation: &Simulation) -> Result<(), InvariantViolation> {
         self.leadership.check_new(self.journals.state(), fleet, simulation)
+    }
+
+    /// Reads the disks once more, before exemptions end.
+    pub(crate) fn check_quotas(&mut self, fleet: &Fleet, backups: &Backups) -> Result<(), InvariantViolation> {
+        self.quotas.check_new(self.journals.state(), fleet, backups)
+    }
+
+    /// Checks that the plan explains the new alerts.
+    pub(crate) fn check_raised_alerts(&mut self, plan: &Plan) -> Result<(), InvariantViolation> {
+        self.raised_alerts.check_new(&self.journals, plan)
+    }
+
+    /// Checks that the alerts have ended, after a time without faults.
+    pub(crate) fn check_ended_alerts(&self, plan: &Plan) -> Result<(), InvariantViolation> {
+        alerts::check_final(self.journals.state(), plan)
     }
 
     /// Starts again for a cluster that is restored or recovered, and is certain to keep only the records up to `kept`. No node of

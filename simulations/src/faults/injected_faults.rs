@@ -94,8 +94,6 @@ impl FaultContext for InjectedFaults<'_> {
             }
             // These affect only a server that knows no other node.
             FaultKind::RetiredNode { .. } | FaultKind::NodeDataLoss { .. } | FaultKind::DamagedLogTail { .. } => false,
-            // No node leads while it lasts.
-            FaultKind::DamagedLogOfMajority { .. } => false,
             // These do not affect servers: other nodes remain, or there was no leader yet.
             FaultKind::LateNode { .. } | FaultKind::NonVotingNode { .. } | FaultKind::PreferredLeader { .. } => false,
             FaultKind::ClockJump { .. } | FaultKind::ClockDrift { .. } => false,
@@ -103,7 +101,7 @@ impl FaultContext for InjectedFaults<'_> {
             FaultKind::FaultyChannel { .. } | FaultKind::DamagedHome { .. } | FaultKind::DamagedRelease { .. } => false,
             FaultKind::DamagedCopy { .. } => false,
             // A new leader waits for a whole detection window.
-            FaultKind::KillLeader | FaultKind::KillTolerated => false,
+            FaultKind::KillLeader | FaultKind::KillTolerated | FaultKind::DamagedLogOfMajority { .. } => false,
             // A single voter stays leader while it is isolated. Otherwise a reachable node takes over.
             FaultKind::IsolateLeader => self.may_have_one_voter(),
             FaultKind::PowerLoss { host: affected }

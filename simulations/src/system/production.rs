@@ -348,6 +348,7 @@ impl SystemUnderTest for Production {
             simulation.trace.record("exemption", format_args!("{cause:?} for {device}"));
         }
         checked?;
+        invariants.check_raised_alerts(&simulation.plan)?;
         invariants.check_leadership(self.fleet(), simulation)?;
         self.check_claims_and_epochs(simulation, &claims)
     }
@@ -410,6 +411,7 @@ impl SystemUnderTest for Production {
             // The fleet must stay converged, and must raise no false alarm while there are no faults.
             let window = Duration::from_millis(self.fleet().detection_window_ms());
             self.check_during(simulation, window + STABLE_FOR).await?;
+            self.wait_for_alerts(simulation).await?;
             self.wait_for_notifications(simulation).await?;
             self.wait_for_convergence(simulation, core).await?;
             self.try_revoked(simulation).await?;

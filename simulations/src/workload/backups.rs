@@ -18,7 +18,7 @@ use super::mirrors::Mirrors;
 use super::moves::DESTINATION;
 use super::restic::Repository;
 use super::{OperationOutcome, Worker, cursor_of};
-use crate::checks::exemptions::{Cause, Exemptions};
+use crate::checks::exemptions::{Cause, Exemption, Exemptions};
 use crate::runtime::random::RandomStreams;
 
 /// What the storage servers have acknowledged.
@@ -32,11 +32,13 @@ pub struct Backups {
     pub(crate) deletions: BTreeSet<(ArchiveId, ObjectName)>,
     /// The archives that an operator has purged, or may have. A node that is cut off can still issue tickets for them.
     purged: BTreeSet<ArchiveId>,
-    /// The first read that returned other bytes than were put.
+    /// The first read that did not return what was put.
     pub wrong_read: Option<String>,
     pub repositories: Vec<Repository>,
     /// The devices of both formats whose requests it knows.
     pub(crate) devices: BTreeSet<DeviceId>,
+    /// The device that has put each object. Its archive can get another ID after a loss of history.
+    pub(crate) owners: BTreeMap<ObjectName, DeviceId>,
     pub(crate) exemptions: Exemptions,
     /// Whether the restic devices were added at a feature level at which no rotation changes their files.
     pub(crate) keeps_device_files: bool,
@@ -60,6 +62,7 @@ impl Backups {
     /// Events after `lost` can have placed an archive, or ended its move.
     pub(crate) fn expect_loss_of_history(&mut self, lost: &State, kept: &State) {
         for device in &self.devices {
+            self.exemptions.grant(*device, Cause::NewEpoch);
             let homes = homes_at_rest(kept, *device);
             if homes.as_ref().is_none_or(Vec::is_empty) || homes != homes_at_rest(lost, *device) {
                 self.exemptions.grant(*device, Cause::LostHistory);
@@ -67,12 +70,26 @@ impl Backups {
         }
     }
 
+    pub(super) fn expect_new_key(&mut self) {
+        for repository in &self.repositories {
+            self.exemptions.grant(repository.device, Cause::RotatedKey);
+        }
+    }
+
     /// All copies are merged, and the mirrors have caught up.
     pub(crate) fn end_exemptions(&mut self, now: Timestamp) {
-        let with_former_objects = self.exemptions.end();
-        self.objects.retain(|_, object| object.stored.is_some() || !with_former_objects.contains(&object.device));
-        for repository in self.repositories.iter_mut().filter(|repository| with_former_objects.contains(&repository.device)) {
-            repository.bounds.allow_all_objects(now);
+        for Exemption { device, cause } in self.exemptions.end() {
+            if cause.brings_objects_back() {
+                self.objects.retain(|(_, name), object| object.stored.is_some() || self.owners[name] != device);
+            }
+            for repository in self.repositories.iter_mut().filter(|repository| repository.device == device) {
+                if cause.brings_objects_back() {
+                    repository.bounds.allow_all_objects(now);
+                }
+                if cause.fences_credentials() {
+                    repository.fence_credential();
+                }
+            }
         }
     }
 }
@@ -93,8 +110,6 @@ pub struct Acknowledged {
     pub since: Revision,
     /// The hash and the contents, or `None` after a deletion.
     pub stored: Option<(Hash, Bytes)>,
-    /// Its archive can get another ID after a loss of history.
-    pub(crate) device: DeviceId,
 }
 
 pub(super) struct Device {
@@ -153,6 +168,12 @@ impl Worker {
             let detail = format!("a read of {name} in {archive} returned other bytes than were put");
             self.shared.backups().wrong_read.get_or_insert(detail);
         }
+        let device = self.device()?.id;
+        let mut backups = self.shared.backups();
+        let is_absent = got.as_ref().is_err_and(|error| error.code() == Some(ArchiveRefusalCode::ObjectNotFound));
+        if is_absent && !backups.exemptions.excuse_home(device) {
+            backups.wrong_read.get_or_insert(format!("{name} in {archive} was acknowledged, but is not found"));
+        }
         got.map(drop).map_err(|error| outcome_of(&error))
     }
 
@@ -164,7 +185,7 @@ impl Worker {
         self.shared.backups().deletions.insert(key.clone());
         let deleted = async { self.connect(&ticket).await?.delete(&key.1).await }.await;
         let after = match &deleted {
-            Ok(()) => Some(Acknowledged { since: ticket.revision, stored: None, device: self.device()?.id }),
+            Ok(()) => Some(Acknowledged { since: ticket.revision, stored: None }),
             Err(error) if error.code() == Some(ArchiveRefusalCode::ArchiveMoving) => before,
             Err(_) => None,
         };
@@ -181,7 +202,10 @@ impl Worker {
     pub(super) async fn purge_archive(&mut self) -> Result<(), OperationOutcome> {
         let (archive, ..) = *self.device()?.objects.last().ok_or(OperationOutcome::Skipped)?;
         let device = self.device()?.id;
-        let purged: Vec<_> = self.shared.backups().objects.extract_if(.., |_, object| object.device == device).collect();
+        let purged: Vec<_> = {
+            let Backups { objects, owners, .. } = &mut *self.shared.backups();
+            objects.extract_if(.., |(_, name), _| owners[name] == device).collect()
+        };
         let result = self.act(&format!("archives/{}/purge", archive.0)).await;
         if matches!(result, Err(OperationOutcome::Refused(_))) {
             self.shared.backups().objects.extend(purged);
@@ -214,11 +238,12 @@ impl Worker {
         RandomStreams::of_seed(0).stream(&name).fill(&mut contents);
         let (name, contents) = (ObjectName::parse(&name).expect("a short name in lower case"), Bytes::from(contents));
         let object = ObjectInfo::of(name.clone(), &contents);
+        self.shared.backups().owners.insert(name.clone(), device);
         self.connect(ticket).await?.put(&object, &contents[..]).await?;
         if self.shared.backups().purged.contains(&ticket.archive) {
             return Ok(());
         }
-        let acknowledged = Acknowledged { since: ticket.revision, stored: Some((object.hash, contents.clone())), device };
+        let acknowledged = Acknowledged { since: ticket.revision, stored: Some((object.hash, contents.clone())) };
         self.shared.backups().objects.insert((ticket.archive, name.clone()), acknowledged);
         self.device.as_mut().expect("it has a ticket").objects.push((ticket.archive, name, contents));
         Ok(())

@@ -22,6 +22,7 @@ use crate::runtime::random::RandomStreams;
 use backend::Backend;
 
 pub use acknowledged::{Repository, Snapshot};
+pub(crate) use bounds::Keys;
 pub(crate) use credential::Credential;
 pub(crate) use operator::{TRASH_SECONDS, device_name};
 
@@ -47,7 +48,7 @@ impl Worker {
     /// choice 0 reads all packs.
     pub(super) async fn run_restic(&mut self, action: Action, choice: u32) -> Attempt {
         let mut restic = self.restic((self.number % REPOSITORIES) as usize, choice)?;
-        restic.open_repository().await?;
+        restic.open_repository(action).await?;
         let is_exclusive = action == Action::Prune;
         let lock = restic.create(ObjectKind::Locks, BTreeSet::new(), 0);
         restic.model(|model| model.request_lock(lock, is_exclusive));
@@ -67,16 +68,21 @@ impl Worker {
 }
 
 impl Backend<'_> {
-    /// The first command creates the repository, and some later ones read its key or its configuration. Unlike restic, a command
+    /// The first backup creates the repository, and some later commands read its key or its configuration. Unlike restic, a command
     /// continues without them, for instance after a rollback to the very beginning.
-    async fn open_repository(&mut self) -> Attempt {
-        if self.model(|model| !model.objects.contains_key(&ObjectKey::CONFIG)) {
+    async fn open_repository(&mut self, action: Action) -> Attempt {
+        if action == Action::BackUp && self.model(|model| model.begin_creation()) {
             let config = self.create(ObjectKind::Config, BTreeSet::new(), 0);
-            self.store(ObjectKind::Keys, BTreeSet::new(), 0).await?;
-            return self.put(config).await;
+            let created = async {
+                self.store(ObjectKind::Keys, BTreeSet::new(), 0).await?;
+                self.put(config).await
+            };
+            let created = created.await;
+            self.model(|model| model.is_being_created = false);
+            return created;
         }
         let read = match self.rng.below(4) {
-            0 => BTreeSet::from([ObjectKey::CONFIG]),
+            0 if self.model(|model| model.objects.contains_key(&ObjectKey::CONFIG)) => BTreeSet::from([ObjectKey::CONFIG]),
             1 => self.list(ObjectKind::Keys).await?,
             _ => BTreeSet::new(),
         };
@@ -98,9 +104,10 @@ impl Backend<'_> {
         Ok(())
     }
 
-    /// Gives up if another command has a conflicting lock. Removes stale locks, like `restic unlock`.
+    /// Reads the other locks, and gives up if one conflicts. Removes stale locks, like `restic unlock`.
     async fn check_locks(&mut self, own: ObjectKey) -> Attempt {
         for other in self.list(ObjectKind::Locks).await?.into_iter().filter(|other| *other != own) {
+            self.read(other, None).await?;
             match self.model(|model| model.conflicts(own, other)) {
                 Some(true) => return Err(OperationOutcome::Skipped),
                 Some(false) => {}

@@ -221,6 +221,7 @@ fn each_fault_takes_effect_and_ends() {
         "reset",
         "damaged_copy",
         "damaged_home",
+        "damaged_log_of_majority",
         "damaged_log_tail",
         "damaged_release",
         "non_voting_node",

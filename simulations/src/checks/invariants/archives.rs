@@ -44,16 +44,17 @@ pub(super) fn check_new(state: &State, fleet: &Fleet, backups: &Backups) -> Resu
     // A node can issue a ticket and stop before its newest records are compared.
     for (key, object) in backups.objects.iter().filter(|(_, object)| object.since <= revision) {
         let (archive, name) = key;
-        let Err(fault) = check_homes(&homes, name, object) else { continue };
+        let device = backups.owners[name];
+        let own_homes = homes.get(&device).map_or(&[][..], Vec::as_slice);
+        let Err(fault) = check_homes(own_homes, name, object) else { continue };
         let detail = format!("at revision {revision}, the object {name} of {archive} {fault} in its home");
         let is_damaged = object.stored.is_some() && backups.damaged.contains(key);
-        // A drain leaves out what its source cannot read, and must report that.
-        let mut own_homes = homes.get(&object.device).into_iter().flatten();
+        // A drain leaves out what its source cannot read, and must report that. `no-false-damage` asks for the fault.
         let is_left_out = object.stored.is_some()
-            && own_homes.any(|home| home.is_damage_reported && !home.files.contains_key(&file_of_object(name)));
-        let is_excused = backups.exemptions.excuse_if(is_damaged, object.device, Cause::DamagedFile)
-            || backups.exemptions.excuse_home(object.device)
-            || backups.exemptions.excuse_if(is_left_out, object.device, Cause::FailedDisk);
+            && own_homes.iter().any(|home| home.is_damage_reported && !home.files.contains_key(&file_of_object(name)));
+        let is_excused = backups.exemptions.excuse_if(is_damaged, device, Cause::DamagedFile)
+            || backups.exemptions.excuse_home(device)
+            || backups.exemptions.excuse_if(is_left_out, device, Cause::FailedDisk);
         if !is_excused {
             return Err(broken(INTACT, detail));
         }
@@ -80,9 +81,9 @@ fn homes(state: &State, fleet: &Fleet, backups: &Backups) -> Result<BTreeMap<Dev
     Ok(homes)
 }
 
-fn check_homes(homes: &BTreeMap<DeviceId, Vec<Home>>, name: &ObjectName, object: &Acknowledged) -> Result<(), &'static str> {
+fn check_homes(homes: &[Home], name: &ObjectName, object: &Acknowledged) -> Result<(), &'static str> {
     let mut checked = check_object(object.stored.as_ref(), None);
-    for home in homes.get(&object.device).into_iter().flatten() {
+    for home in homes {
         checked = check_object(object.stored.as_ref(), home.files.get(&file_of_object(name)).and_then(Option::as_ref));
         if checked.is_ok() {
             break;
@@ -135,11 +136,15 @@ pub(super) fn check_final(
     }
     let homes = homes(state, fleet, backups)?;
     for ((archive, name), object) in backups.objects.iter().filter(|(_, object)| object.stored.is_some()) {
-        if let Err(fault) = check_homes(&homes, name, object)
-            && !backups.archives(state).any(|row| row.device == object.device && stays_damaged(row))
+        let device = backups.owners[name];
+        if let Err(fault) = check_homes(homes.get(&device).map_or(&[], Vec::as_slice), name, object)
+            && !backups.archives(state).any(|row| row.device == device && stays_damaged(row))
         {
             return Err(broken(FINISH, format!("the object {name} of {archive} {fault} in its home")));
         }
+    }
+    if let Some(archive) = backups.archives(state).find(|archive| archive.damage.is_some() && !stays_damaged(archive)) {
+        return Err(broken(FINISH, format!("{} still has the damage {:?}", archive.id, archive.damage)));
     }
     for archive in
         state.archives().iter().filter(|archive| !stays_damaged(archive) && !matches!(archive.status, Status::Lost { .. }))

@@ -43,7 +43,12 @@ impl MirroredObjects {
         let copies: Vec<_> = store_points.flat_map(|row| copies_on(fleet, row)).collect();
         for ((_, name), object) in backups.objects.iter().filter(|((_, name), _)| !backups.mirrors.damaged.contains(name)) {
             let Some(stored) = &object.stored else { continue };
-            self.note(backups, object.device, file_of_object(name), copies.iter().any(|files| is_intact(files, name, stored)))?;
+            self.note(
+                backups,
+                backups.owners[name],
+                file_of_object(name),
+                copies.iter().any(|files| is_intact(files, name, stored)),
+            )?;
         }
         let visible: BTreeSet<_> = copies.iter().flat_map(|files| visible_objects(files).map(|(key, _)| key)).collect();
         for repository in &backups.repositories {

@@ -15,12 +15,10 @@ use super::{InvariantViolation, broken};
 use crate::checks::exemptions::Cause;
 use crate::system::fleet::Fleet;
 use crate::workload::Backups;
-use crate::workload::restic::Repository;
+use crate::workload::restic::{Keys, Repository};
 
 const INTACT: &str = "snapshots-intact";
 const CONSISTENT: &str = "repositories-consistent";
-
-type Keys = BTreeSet<ObjectKey>;
 
 pub(super) fn check_new(state: &State, fleet: &Fleet, backups: &Backups) -> Result<(), InvariantViolation> {
     for repository in &backups.repositories {
@@ -47,7 +45,8 @@ fn check_disks(
         return Ok(());
     }
     // The journal that is compared here can lag behind a move, and a drain leaves unreadable objects in its source.
-    let mut anywhere = Keys::new();
+    let mut in_own_copies = Keys::new();
+    let mut in_mirrors = Keys::new();
     for store_point in state.store_points().iter() {
         let directory = directory_of(store_point);
         for copy in fleet.disks_of(store_point.server).durable_entries(&directory).unwrap_or_default().into_keys() {
@@ -55,18 +54,18 @@ fn check_disks(
             if is_copy_of(archive) {
                 let files = files_of_copy(fleet, store_point.server, &directory.join(&copy)).unwrap_or_default();
                 visible.extend(intact(repository, &files).filter(StoredFile::is_visible).map(|file| file.key));
-            }
-            if is_copy_of(archive) || mirror::all_of(state, archive).any(is_copy_of) {
+                in_own_copies.extend(intact(repository, &files).map(|file| file.key));
+            } else if mirror::all_of(state, archive).any(is_copy_of) {
                 let files = fleet.disks_of(store_point.server).durable_entries(&directory.join(&copy)).unwrap_or_default();
-                anywhere.extend(intact(repository, &files).map(|file| file.key));
+                in_mirrors.extend(intact(repository, &files).map(|file| file.key));
             }
         }
     }
-    // The trash and the mirror count only for what the home may have lost.
-    let repairable = &(&anywhere & &repository.damaged) - &visible;
+    // A mirror counts only for what the home may have lost. It can have that in its trash.
+    let repairable = &(&in_mirrors & &repository.damaged) - &visible;
     backups.exemptions.excuse_if(!repairable.is_empty(), repository.device, Cause::DamagedFile);
     match check(repository, &(&visible | &repairable)) {
-        Err(_) if backups.exemptions.excuse_home(repository.device) => check(repository, &anywhere),
+        Err(_) if backups.exemptions.excuse_home(repository.device) => check(repository, &(&in_own_copies | &in_mirrors)),
         checked => checked,
     }
 }

@@ -128,7 +128,9 @@ impl Production {
                 self.invariants().check_moves(self.fleet(), &backups, &InjectedFaults::of(simulation))
             };
             let Err(broken) = found else {
-                self.workload().backups().end_exemptions(simulation.now());
+                let mut backups = self.workload().backups();
+                self.invariants().check_quotas(self.fleet(), &backups)?;
+                backups.end_exemptions(simulation.now());
                 return Ok(());
             };
             if Instant::now() >= deadline {

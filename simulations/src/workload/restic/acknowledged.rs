@@ -43,6 +43,8 @@ pub struct Repository {
     pub(crate) damaged: Keys,
     /// The snapshots that were ever acknowledged, unless an operator has accepted their loss.
     pub snapshots: BTreeMap<ObjectKey, Snapshot>,
+    /// Whether a command is uploading its key and its configuration.
+    pub(super) is_being_created: bool,
     /// Those of the running commands.
     locks: BTreeMap<ObjectKey, Lock>,
     /// The first wrong response.
@@ -92,6 +94,7 @@ impl Repository {
             deleted: Keys::new(),
             damaged: Keys::new(),
             snapshots: BTreeMap::new(),
+            is_being_created: false,
             locks: BTreeMap::new(),
             violation: None,
         }
@@ -129,6 +132,13 @@ impl Repository {
     pub(crate) fn keep_only(&mut self, kept: &Keys, now: Timestamp) {
         self.lose(&(&self.acknowledged - kept));
         self.bounds.allow_all_objects(now);
+        self.fence_credential();
+    }
+
+    pub(in crate::workload) fn fence_credential(&mut self) {
+        if let Some(credential) = &mut self.credential {
+            credential.is_fenced = true;
+        }
     }
 
     /// An operator accepts the loss of one stored pack, and with it that of the snapshots which need it.
@@ -143,6 +153,11 @@ impl Repository {
     fn lose(&mut self, lost: &Keys) {
         self.bounds.lose(lost);
         self.snapshots.retain(|key, _| !lost.contains(key));
+    }
+
+    /// Returns `false` if it was created, or if another command does that.
+    pub(super) fn begin_creation(&mut self) -> bool {
+        !self.acknowledged.contains(&ObjectKey::CONFIG) && !std::mem::replace(&mut self.is_being_created, true)
     }
 
     pub(super) fn begin_rollback(&mut self, to: Timestamp, now: Timestamp) {

@@ -11,7 +11,7 @@ use ring::digest::{SHA256, digest};
 
 use super::acknowledged::{Object, Repository};
 use super::bounds::{Bounds, Expected, Keys};
-use super::transport::{Call, Failure, Transport};
+use super::transport::{Call, Delivered, Failure, Transport};
 use super::{Attempt, Credential, REPOSITORIES};
 use crate::checks::exemptions::Cause;
 use crate::runtime::random::RandomStream;
@@ -73,10 +73,15 @@ impl<'w> Backend<'w> {
         self.shared.backups().exemptions.excuse_home(device)
     }
 
-    pub fn report(&self, detail: String) {
+    fn fail(&self, detail: String) {
+        let shown = self.past.map(|time| format!(", for the state of {time}")).unwrap_or_default();
+        self.model(|model| _ = model.violation.get_or_insert(detail + &shown));
+    }
+
+    /// For what a home explains that lacks objects or deletions.
+    fn report(&self, detail: String) {
         if !self.is_excused() {
-            let shown = self.past.map(|time| format!(", for the state of {time}")).unwrap_or_default();
-            self.model(|model| _ = model.violation.get_or_insert(detail + &shown));
+            self.fail(detail);
         }
     }
 
@@ -93,14 +98,18 @@ impl<'w> Backend<'w> {
         self.rng.fill(&mut contents);
         let id = Hash(digest(&SHA256, &contents).as_ref().try_into().expect("32 bytes"));
         let key = if kind == ObjectKind::Config { ObjectKey::CONFIG } else { ObjectKey { kind, id } };
-        self.model(|model| model.objects.insert(key, Object { number: model.objects.len(), contents: contents.into(), packs }));
+        // An earlier upload of the configuration can still arrive, so its contents stay.
+        self.model(|model| {
+            let number = model.objects.len();
+            model.objects.entry(key).or_insert(Object { number, contents: contents.into(), packs });
+        });
         key
     }
 
     pub async fn put(&mut self, key: ObjectKey) -> Attempt {
         let began = self.now();
         self.record(|bounds, now| bounds.begin_put(key, now));
-        let delivered = self.transport.retry(&self.upload(key), &mut self.rng).await?;
+        let delivered = self.send(&self.upload(key)).await?;
         if key.kind == ObjectKind::Snapshots {
             self.check_quota(key, began);
         }
@@ -129,7 +138,7 @@ impl<'w> Backend<'w> {
 
     pub async fn delete(&mut self, key: ObjectKey) -> Attempt {
         self.model(|model| model.begin_deletion(key, self.era, self.now()));
-        self.transport.retry(&Call::new(Method::DELETE, key), &mut self.rng).await?;
+        self.send(&Call::new(Method::DELETE, key)).await?;
         self.record(|bounds, now| bounds.acknowledge_deletion(key, now));
         Ok(())
     }
@@ -164,7 +173,7 @@ impl<'w> Backend<'w> {
         let Some(response) = self.fetch(key, &Call::new(Method::HEAD, key)).await? else { return Ok(false) };
         let size = self.contents_of(key).len().to_string();
         if response.headers().get(CONTENT_LENGTH).is_none_or(|length| *length != size) {
-            self.report(format!("HEAD does not give the {size} bytes of {key}"));
+            self.fail(format!("HEAD does not give the {size} bytes of {key}"));
         }
         Ok(true)
     }
@@ -180,7 +189,7 @@ impl<'w> Backend<'w> {
             if self.shared.backups().exemptions.excuse_if(is_damaged, device, Cause::DamagedFile) {
                 return Err(OperationOutcome::Unknown(None));
             }
-            self.report(format!("a read of {key} returned other bytes than were put"));
+            self.fail(format!("a read of {key} returned other bytes than were put"));
         }
         Ok(true)
     }
@@ -188,10 +197,10 @@ impl<'w> Backend<'w> {
     /// `None` if the object is not found.
     async fn fetch(&mut self, key: ObjectKey, call: &Call) -> Attempt<Option<Response<Bytes>>> {
         let began = self.now();
-        let response = match self.transport.retry(call, &mut self.rng).await {
+        let response = match self.send(call).await {
             Ok(delivered) => Some(delivered.response),
             Err(failure) if failure.is_not_found() => None,
-            Err(failure) => return Err(self.judge_failure(failure)),
+            Err(failure) => return Err(failure.into()),
         };
         self.compare(began, &response.iter().map(|_| key).collect(), |other| *other == key);
         Ok(response)
@@ -200,10 +209,10 @@ impl<'w> Backend<'w> {
     pub async fn list(&mut self, kind: ObjectKind) -> Attempt<Keys> {
         let began = self.now();
         let call = Call::new(Method::GET, format_args!("{}/", kind.name()));
-        let names: Vec<String> = match self.transport.retry(&call, &mut self.rng).await {
+        let names: Vec<String> = match self.send(&call).await {
             Ok(delivered) => serde_json::from_slice(delivered.response.body()).expect("a listing is an array of names"),
             Err(failure) if failure.is_not_found() && self.transport.is_current => Vec::new(),
-            Err(failure) => return Err(self.judge_failure(failure)),
+            Err(failure) => return Err(failure.into()),
         };
         let listed = names.iter().map(|name| ObjectKey::parse(kind.name(), name).expect("a listing has IDs")).collect();
         self.compare(began, &listed, |key| key.kind == kind);
@@ -220,18 +229,43 @@ impl<'w> Backend<'w> {
         }
     }
 
-    fn judge_failure(&self, failure: Failure) -> OperationOutcome {
-        if let Some(time) = self.past
-            && matches!(&failure, Failure::Status(StatusCode::FORBIDDEN, code) if code == "access_denied")
+    /// For a request that its credential allows.
+    async fn send(&mut self, call: &Call) -> Result<Delivered, Failure> {
+        let has_worked = self.transport.credential.has_worked();
+        let delivered = self.transport.retry(call, &mut self.rng).await;
+        if let Err(Failure::Status(status, code)) = &delivered
+            && status.is_client_error()
+            && !self.is_explained(call, *status, code, has_worked)
         {
-            self.check_expiry(time);
+            self.fail(format!("nothing explains that {} {} is refused with {status}, {code}", call.method, call.path));
         }
-        failure.into()
+        delivered
     }
 
-    /// The fleet says that the trash no longer has the state of this time.
+    /// `has_worked` is that of the credential before the request.
+    fn is_explained(&self, call: &Call, status: StatusCode, code: &str, has_worked: bool) -> bool {
+        let (device, era) = self.model(|model| (model.device, model.rollbacks.len()));
+        let is_excused = || self.shared.backups().exemptions.excuse_refusal(device);
+        let is_fenced = self.transport.credential.is_fenced && call.method == Method::POST && call.path.starts_with("locks/");
+        match (status, code) {
+            // Other checks judge what exists, and what is damaged. Operators close store points at any time.
+            (StatusCode::NOT_FOUND, _) | (_, "object_damaged" | "inbound_backup_off") => true,
+            (StatusCode::UNAUTHORIZED, _) => !has_worked || era != self.era || is_excused(),
+            (StatusCode::FORBIDDEN, _) => match self.past {
+                Some(time) => self.may_have_expired(time) || is_excused(),
+                None => is_excused() || self.shared.backups().exemptions.excuse_if(is_fenced, device, Cause::FencedCredential),
+            },
+            _ => false,
+        }
+    }
+
+    fn may_have_expired(&self, time: Timestamp) -> bool {
+        self.model(|model| model.bounds.may_have_expired(time, self.now()))
+    }
+
+    /// The authority says that the trash no longer has the state of this time.
     pub fn check_expiry(&self, time: Timestamp) {
-        if !self.model(|model| model.bounds.may_have_expired(time, self.now())) {
+        if !self.may_have_expired(time) {
             self.report(format!("at {}, the state of {time} has left the trash before its delay has ended", self.now()));
         }
     }

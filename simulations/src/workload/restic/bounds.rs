@@ -35,8 +35,9 @@ pub(crate) struct Bounds {
 #[derive(Debug)]
 struct Rollback {
     to: Timestamp,
-    /// The lower bound if it does not take place.
-    least_without_it: Keys,
+    /// The bounds if it is refused.
+    least_without_it: Past<Timestamp, Keys>,
+    most_without_it: Past<Timestamp, Keys>,
     outcome: RollbackOutcome,
 }
 
@@ -91,6 +92,9 @@ impl Bounds {
         self.uploading.insert(key);
         self.unsettled.insert(key);
         change(&mut self.most, now, |keys| keys.insert(key));
+        if let Some(rollback) = &mut self.rollback {
+            change(&mut rollback.most_without_it, now, |keys| keys.insert(key));
+        }
     }
 
     pub(super) fn acknowledge_put(&mut self, key: ObjectKey, was_retried: bool, now: Timestamp) {
@@ -101,10 +105,8 @@ impl Bounds {
             self.unsettled.remove(&key);
         }
         if self.uploading.remove(&key) {
-            match &mut self.rollback {
-                Some(rollback) => _ = rollback.least_without_it.insert(key),
-                None => change(&mut self.least, now, |keys| keys.insert(key)),
-            }
+            let least = self.rollback.as_mut().map_or(&mut self.least, |rollback| &mut rollback.least_without_it);
+            change(least, now, |keys| keys.insert(key));
         }
     }
 
@@ -112,13 +114,14 @@ impl Bounds {
         self.uploading.remove(&key);
         change(&mut self.least, now, |keys| keys.remove(&key));
         if let Some(rollback) = &mut self.rollback {
-            rollback.least_without_it.remove(&key);
+            change(&mut rollback.least_without_it, now, |keys| keys.remove(&key));
         }
     }
 
     pub(super) fn acknowledge_deletion(&mut self, key: ObjectKey, now: Timestamp) {
-        if self.rollback.is_none() && !self.unsettled.contains(&key) {
-            change(&mut self.most, now, |keys| keys.remove(&key));
+        if !self.unsettled.contains(&key) {
+            let most = self.rollback.as_mut().map_or(&mut self.most, |rollback| &mut rollback.most_without_it);
+            change(most, now, |keys| keys.remove(&key));
         }
     }
 
@@ -126,10 +129,14 @@ impl Bounds {
     pub(super) fn begin_rollback(&mut self, to: Timestamp, now: Timestamp) {
         self.end_rollback(now);
         let target = self.recorded_at(to, now);
-        let least_without_it = self.least();
-        self.least.show(now, &least_without_it & &target.least);
+        self.rollback = Some(Rollback {
+            to,
+            least_without_it: self.least.clone(),
+            most_without_it: self.most.clone(),
+            outcome: RollbackOutcome::Unknown,
+        });
+        self.least.show(now, &self.least.latest() & &target.least);
         self.most.show(now, &self.most.latest() | &target.most);
-        self.rollback = Some(Rollback { to, least_without_it, outcome: RollbackOutcome::Unknown });
     }
 
     pub(super) fn note_rollback(&mut self, outcome: RollbackOutcome) {
@@ -138,14 +145,19 @@ impl Bounds {
 
     /// Returns whether one has certainly taken place. No earlier request has an effect after that.
     pub(super) fn end_rollback(&mut self, now: Timestamp) -> bool {
-        let Some(Rollback { to, least_without_it, outcome }) = self.rollback.take() else { return false };
+        let Some(Rollback { to, least_without_it, most_without_it, outcome }) = self.rollback.take() else { return false };
         match outcome {
             RollbackOutcome::Unknown => self.uploading.clear(),
-            RollbackOutcome::Refused => self.least.show(now, least_without_it),
+            RollbackOutcome::Refused => {
+                self.least = least_without_it;
+                self.most = most_without_it;
+            }
             RollbackOutcome::Accepted => {
                 let target = self.recorded_at(to, now);
                 self.least.show(now, target.least);
-                self.most.show(now, target.most);
+                // A rollback removes the locks, but a failing disk can keep them.
+                let locks = self.most.latest().into_iter().filter(|key| key.kind == ObjectKind::Locks);
+                self.most.show(now, locks.chain(target.most).collect());
                 self.uploading.clear();
                 self.unsettled.clear();
             }
@@ -257,6 +269,17 @@ mod tests {
             roll_back(&mut bounds, 5, 20, outcome);
             assert_eq!(visible(&bounds), expected, "{outcome:?}");
         }
+    }
+
+    #[test]
+    fn refused_rollback_leaves_no_trace() {
+        let mut bounds = with_object(WrongClocks::default());
+        roll_back(&mut bounds, 5, 20, RollbackOutcome::Refused);
+        delete(&mut bounds, 30);
+        roll_back(&mut bounds, 15, 40, RollbackOutcome::Refused);
+        assert_eq!(visible(&bounds), Visible::Never);
+        roll_back(&mut bounds, 20, 50, RollbackOutcome::Accepted);
+        assert_eq!(visible(&bounds), Visible::Certainly);
     }
 
     #[test]

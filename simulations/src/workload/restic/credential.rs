@@ -2,6 +2,8 @@
 
 use std::fmt;
 use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -24,6 +26,10 @@ pub(crate) struct Credential {
     path: String,
     authorization: String,
     pub(super) ca_certificates: String,
+    /// Whether another copy has become its home.
+    pub(super) is_fenced: bool,
+    /// Whether the home has accepted it. Clones share that.
+    has_worked: Arc<AtomicBool>,
 }
 
 impl Credential {
@@ -39,7 +45,17 @@ impl Credential {
             path: location[location.find('/').expect("the URL has a path")..].to_owned(),
             authorization: format!("Basic {}", STANDARD.encode(user_and_secret)),
             ca_certificates: issued.ca_certificates.clone(),
+            is_fenced: false,
+            has_worked: Arc::default(),
         }
+    }
+
+    pub(super) fn has_worked(&self) -> bool {
+        self.has_worked.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn note_success(&self) {
+        self.has_worked.store(true, Ordering::Relaxed);
     }
 
     pub(crate) fn request(&self, method: Method, path: &str, body: Bytes) -> Request<Full<Bytes>> {

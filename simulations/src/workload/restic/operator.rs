@@ -205,7 +205,11 @@ impl Worker {
             return self.act(&format!("archives/{archive}/accept-deletions")).await;
         }
         let emptied = self.act(&format!("archives/{archive}/empty-trash")).await;
-        let until = if matches!(emptied, Err(OperationOutcome::Unknown(_))) { Timestamp(u64::MAX) } else { self.clients.now() };
+        let until = match emptied {
+            Ok(()) => self.clients.now(),
+            Err(OperationOutcome::Unknown(_)) => Timestamp(u64::MAX),
+            Err(_) => return emptied,
+        };
         self.shared.backups().repositories[number].bounds.give_up_past(until);
         emptied
     }

@@ -105,6 +105,7 @@ impl Transport<'_> {
         let exchange = self.credential.send(self.clients, rng.index(1 << 10), request);
         let response = timeout(lifetime, exchange).await.ok().flatten().ok_or(Failure::Broken)?;
         if response.status().is_success() {
+            self.credential.note_success();
             return Ok(response);
         }
         self.secrets.check_for_leaks("a refusal for restic", response.body());

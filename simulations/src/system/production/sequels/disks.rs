@@ -95,7 +95,7 @@ impl Operator<'_> {
         let abandon = format!("store-points/{}/abandon", row.id.0);
         self.refused(self.act(&abandon).await, &["store_point_readable"])?;
 
-        self.system.workload().backups().expect_loss_of_disk(&state, row.id, Cause::LostHome);
+        self.system.workload().backups().expect_loss_of_disk(&state, row.id, Cause::AbandonedHome);
         let pulled = self.pull_disk(row).await?;
         let before = self.state();
         let held: Vec<_> =

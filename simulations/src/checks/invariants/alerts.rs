@@ -1,0 +1,87 @@
+//! `alerts-explained`: an alert is raised only if the plan has its cause, and ends after the faults unless it needs a person.
+//!
+//! The reports behind the alerts of servers, store points and damage have [exact](super::alarms) [checks](super::damage).
+
+use bursar_domain::alert::{self, Kind};
+use bursar_domain::{Event, State};
+
+use super::{InvariantViolation, Journals, broken};
+use crate::plan::{FaultKind, Plan, Sequel};
+
+const NAME: &str = "alerts-explained";
+
+#[derive(Debug, Default)]
+pub(super) struct RaisedAlerts {
+    checked: usize,
+}
+
+impl RaisedAlerts {
+    pub(super) fn check_new(&mut self, journals: &Journals, plan: &Plan) -> Result<(), InvariantViolation> {
+        for sealed in &journals.records()[self.checked..] {
+            if let Event::Alert(alert::Event::Raised { alerts }) = &sealed.record.event
+                && let Some(raised) = alerts.iter().find(|raised| !has_cause(raised.kind, plan))
+            {
+                return Err(broken(NAME, format!("nothing in the plan explains the {raised}")));
+            }
+        }
+        self.checked = journals.records().len();
+        Ok(())
+    }
+}
+
+/// For a fleet that has recovered from its faults, before the sequels.
+pub(super) fn check_final(state: &State, plan: &Plan) -> Result<(), InvariantViolation> {
+    match state.alerts().iter().find(|alert| alert.is_firing() && !may_last(alert.kind, plan)) {
+        Some(alert) => Err(broken(NAME, format!("“{}” still fires: {}", alert.text, alert.reason))),
+        None => Ok(()),
+    }
+}
+
+fn has_cause(kind: Kind, plan: &Plan) -> bool {
+    let has_fault =
+        |explains: fn(&FaultKind) -> bool| plan.faults.iter().map(|fault| &fault.kind).chain(&plan.left_broken).any(explains);
+    let has_sequel = |explains: fn(&Sequel) -> bool| plan.sequels.iter().any(explains);
+    let has_emergency = !plan.emergencies.is_empty();
+    match kind {
+        Kind::CorruptionFound => has_fault(|fault| {
+            matches!(
+                fault,
+                FaultKind::NodeDataLoss { .. }
+                    | FaultKind::DamagedRelease { .. }
+                    | FaultKind::DamagedLogTail { .. }
+                    | FaultKind::DamagedLogOfMajority { .. }
+            )
+        }),
+        Kind::FreeSpaceLow | Kind::AuthorityDiskLow => has_fault(|fault| matches!(fault, FaultKind::FullDisk { .. })),
+        Kind::ChannelFailing => has_fault(|fault| matches!(fault, FaultKind::FaultyChannel { .. })),
+        Kind::HistoryLost | Kind::UnknownStorePoints | Kind::ClonedDirectory => has_emergency,
+        Kind::UnknownCopies | Kind::MergeFailed => has_emergency || has_sequel(loses_disk),
+        Kind::BackupsLost | Kind::PromotionNeeded => has_sequel(loses_disk),
+        Kind::SnapshotsVanished => has_sequel(|sequel| matches!(sequel, Sequel::OlderDisk { .. })),
+        Kind::FailbackNeeded => plan.sequels.contains(&Sequel::LostSite),
+        Kind::SetupSecretIssued => has_sequel(|sequel| matches!(sequel, Sequel::NewSetupSecret { .. })),
+        _ => true,
+    }
+}
+
+const fn loses_disk(sequel: &Sequel) -> bool {
+    matches!(
+        sequel,
+        Sequel::OlderDisk { .. } | Sequel::LostMirror { .. } | Sequel::LostHome { .. } | Sequel::AbandonedDisk { .. }
+    )
+}
+
+fn may_last(kind: Kind, plan: &Plan) -> bool {
+    match kind {
+        // `moves-finish` and `archives-recovered` judge which damage must end.
+        Kind::ArchiveDamaged => true,
+        Kind::ArchiveQuota | Kind::MassDeletion | Kind::StorePointUnwritable => plan.has_archives(),
+        // It ends with the next message that arrives.
+        Kind::ChannelFailing => true,
+        // Operators adopt no empty copy, and no former mirror.
+        Kind::UnknownCopies => true,
+        Kind::UpgradeInstalled | Kind::DeviceUpgradePaused => true,
+        Kind::BackupUnverified | Kind::CaExpiring => !plan.time_steps.is_empty(),
+        _ => kind.is_incident(),
+    }
+}
