@@ -140,6 +140,23 @@ fn distant_nodes_survive_what_their_status_claims() {
     );
 }
 
+/// Two of three nodes run, but one lacks an acknowledged write, and the other one has lost it.
+#[test]
+fn damaged_log_elects_no_leader_until_its_write_returns() {
+    let overrides = FleetOverrides { authority_nodes: Some(3), storage_servers: Some(1), tls: Some(false) };
+    let kind = FaultKind::DamagedLogOfMajority { process: "authority-2".to_owned() };
+    let faults = vec![Fault { at_ms: 1_000, for_ms: 8_000, kind }];
+    let operations = vec![Operation { at_ms: 2_000, client: 0, action: Action::Create, subject: 0 }];
+    let trace = trace_of(&Plan { duration_ms: 15_000, faults, operations, ..empty_plan(0, overrides, []) });
+
+    let (before, after) = trace.split_once(" fault DamagedLogOfMajority ").unwrap();
+    assert!(before.contains(" create 0 done "));
+    let (without_leader, _) = after.split_once(" leader.elected").unwrap();
+    let starts = without_leader.lines().filter(|line| line.contains(" host ") && line.ends_with(" starts"));
+    assert_eq!(starts.count(), 3);
+    assert!(after.contains("log repaired"));
+}
+
 /// The follower takes the refusals for the end of the leader's process. `stable-leader` checks that it wins no election.
 #[test]
 fn link_that_refuses_connections_causes_no_election() {

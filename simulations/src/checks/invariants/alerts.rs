@@ -1,6 +1,6 @@
 //! `alerts-explained`: an alert is raised only if the plan has its cause, and ends after the faults unless it needs a person.
 //!
-//! The reports behind the alerts of servers, store points and damage have [exact](super::alarms) [checks](super::damage).
+//! `no-false-alarm` and `no-false-damage` check the reports behind the alerts about servers, store points and damage.
 
 use bursar_domain::alert::{self, Kind};
 use bursar_domain::{Event, State};

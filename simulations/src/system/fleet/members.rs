@@ -142,6 +142,7 @@ impl Fleet {
 
     /// Kills an authority node for `duration`, and damages the last write to its log. Returns when the node has repaired it: if two
     /// nodes lost the same write, it could be lost for good. Does nothing in the same cases as [`lose_data`](Self::lose_data).
+    /// For [`FaultKind::DamagedLogOfMajority`], the node runs meanwhile, and the other nodes with its write are down.
     ///
     /// # Errors
     /// If the node does not repair its log.
@@ -165,7 +166,7 @@ impl Fleet {
         let others = if is_aimed { self.other_voters(node) } else { Vec::new() };
         let (without_write, with_write) = others.split_at(others.len() / 2);
         if is_aimed {
-            without_write.iter().for_each(|other| other.host.disable(&other.process));
+            disable_all(without_write);
             sleep(BARE_MAJORITY_FOR).await;
         }
         host.disable(process);
@@ -174,12 +175,12 @@ impl Fleet {
         log().damage_last_write();
         due_fault.record_injection();
         if is_aimed {
-            with_write.iter().for_each(|other| other.host.disable(&other.process));
-            without_write.iter().for_each(|other| other.host.enable(&other.process));
+            disable_all(with_write);
+            enable_all(without_write);
             host.enable(process);
         }
         sleep(duration).await;
-        with_write.iter().for_each(|other| other.host.enable(&other.process));
+        enable_all(with_write);
         host.enable(process);
         let repaired = until("a node has repaired its log", async || (!log().needs_repair()).then_some(())).await;
         let removes = |kind: &FaultKind| matches!(kind, FaultKind::NodeDataLoss { .. } | FaultKind::RetiredNode { .. });
@@ -269,6 +270,18 @@ impl Fleet {
     pub(super) fn node_of(&self, process: &str) -> &AuthorityNode {
         let found = self.authority_nodes.iter().find(|node| node.location.process == process);
         found.expect("the plan contains the authority node")
+    }
+}
+
+fn disable_all(nodes: &[&ProcessLocation]) {
+    for node in nodes {
+        node.host.disable(&node.process);
+    }
+}
+
+fn enable_all(nodes: &[&ProcessLocation]) {
+    for node in nodes {
+        node.host.enable(&node.process);
     }
 }
 

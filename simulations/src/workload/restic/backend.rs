@@ -73,12 +73,17 @@ impl<'w> Backend<'w> {
         self.shared.backups().exemptions.excuse_home(device)
     }
 
+    fn excuse_if(&self, applies: bool, cause: Cause) -> bool {
+        let device = self.model(|model| model.device);
+        self.shared.backups().exemptions.excuse_if(applies, device, cause)
+    }
+
     fn fail(&self, detail: String) {
         let shown = self.past.map(|time| format!(", for the state of {time}")).unwrap_or_default();
         self.model(|model| _ = model.violation.get_or_insert(detail + &shown));
     }
 
-    /// For what a home explains that lacks objects or deletions.
+    /// Fails unless the home may lack objects or deletions.
     fn report(&self, detail: String) {
         if !self.is_excused() {
             self.fail(detail);
@@ -87,9 +92,13 @@ impl<'w> Backend<'w> {
 
     /// For what follows from several responses. A rollback between them explains it.
     pub fn report_unless_rolled_back(&self, detail: String) {
-        if self.model(|model| model.rollbacks.len() == self.era) {
+        if !self.has_met_rollback() {
             self.report(detail);
         }
+    }
+
+    fn has_met_rollback(&self) -> bool {
+        self.model(|model| model.rollbacks.len() != self.era)
     }
 
     /// A new object with random contents, of at least this size.
@@ -185,8 +194,7 @@ impl<'w> Backend<'w> {
         let Some(response) = self.fetch(key, &Call { range, ..Call::new(Method::GET, key) }).await? else { return Ok(false) };
         if *response.body() != expected {
             // restic authenticates what it reads, so it gets the remains of a damaged pack, and parts of an object without a check.
-            let (device, is_damaged) = self.model(|model| (model.device, model.damaged.contains(&key)));
-            if self.shared.backups().exemptions.excuse_if(is_damaged, device, Cause::DamagedFile) {
+            if self.excuse_if(self.model(|model| model.damaged.contains(&key)), Cause::DamagedFile) {
                 return Err(OperationOutcome::Unknown(None));
             }
             self.fail(format!("a read of {key} returned other bytes than were put"));
@@ -244,16 +252,16 @@ impl<'w> Backend<'w> {
 
     /// `has_worked` is that of the credential before the request.
     fn is_explained(&self, call: &Call, status: StatusCode, code: &str, has_worked: bool) -> bool {
-        let (device, era) = self.model(|model| (model.device, model.rollbacks.len()));
+        let device = self.model(|model| model.device);
         let is_excused = || self.shared.backups().exemptions.excuse_refusal(device);
         let is_fenced = self.transport.credential.is_fenced && call.method == Method::POST && call.path.starts_with("locks/");
         match (status, code) {
             // Other checks judge what exists, and what is damaged. Operators close store points at any time.
             (StatusCode::NOT_FOUND, _) | (_, "object_damaged" | "inbound_backup_off") => true,
-            (StatusCode::UNAUTHORIZED, _) => !has_worked || era != self.era || is_excused(),
+            (StatusCode::UNAUTHORIZED, _) => !has_worked || self.has_met_rollback() || is_excused(),
             (StatusCode::FORBIDDEN, _) => match self.past {
                 Some(time) => self.may_have_expired(time) || is_excused(),
-                None => is_excused() || self.shared.backups().exemptions.excuse_if(is_fenced, device, Cause::FencedCredential),
+                None => is_excused() || self.excuse_if(is_fenced, Cause::FencedCredential),
             },
             _ => false,
         }
