@@ -20,6 +20,7 @@ use crate::{ByteRange, TicketSigner};
 /// Scanners for leaked secrets can recognize it.
 const PREFIX: &str = "bursar-restic-1.";
 const RANDOM_BYTES: usize = 32;
+const SIGNATURE_BYTES: usize = 64;
 
 /// The kinds of files that restic stores.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -109,7 +110,7 @@ pub enum RepositoryOperation {
 
 /// The secret of a credential: random bytes, and the authority's signature. It has no `Display`.
 ///
-/// The signature lets any server refuse garbage at once. Only the home knows whether the credential is still valid.
+/// The signature lets any server tell garbage from a credential before it holds a request. Only the home knows whether the credential is still valid.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct RepositorySecret(String);
@@ -140,10 +141,18 @@ impl RepositorySecret {
 
     /// Whether the authority has issued it for this repository and destination.
     pub fn is_signed(&self, key: TicketKey, repository: RepositoryName, destination: DestinationId) -> bool {
-        let bytes = self.0.strip_prefix(PREFIX).and_then(|text| BASE64URL_NOPAD.decode(text.as_bytes()).ok()).unwrap_or_default();
-        bytes.split_at_checked(RANDOM_BYTES).is_some_and(|(random, signature)| {
+        self.decode().split_at_checked(RANDOM_BYTES).is_some_and(|(random, signature)| {
             UnparsedPublicKey::new(&ED25519, key.0).verify(&claims(repository, destination, random), signature).is_ok()
         })
+    }
+
+    /// Whether it has the form of an issued secret.
+    pub fn is_complete(&self) -> bool {
+        self.decode().len() == RANDOM_BYTES + SIGNATURE_BYTES
+    }
+
+    fn decode(&self) -> Vec<u8> {
+        self.0.strip_prefix(PREFIX).and_then(|text| BASE64URL_NOPAD.decode(text.as_bytes()).ok()).unwrap_or_default()
     }
 }
 

@@ -1,14 +1,15 @@
 //! Serves [repositories](bursar_domain::repository), whichever protocol their clients speak.
 //!
 //! ```text
-//! request ──> routing ──┬── home ──> terms, catalogue, quota ──> store
-//!                       └── forwarding ──> the home's server
+//! request ──> authentication ──> routing ──┬── home ──> terms, catalogue, quota ──> store
+//!                                          └── forwarding ──> the home's server
 //! ```
 //!
 //! The home is the server that has the current terms of a repository, and a copy that no move has sealed. Only the home
 //! says which objects exist. Any other server holds a request until it has found the home: a client that took "not here" for "no
 //! snapshots" would delete all data.
 
+mod authentication;
 mod damaged_file;
 mod export;
 mod forwarding;
@@ -40,6 +41,7 @@ pub use snapshots::{RollbackEffect, Snapshots};
 pub use terms_files::TermsFiles;
 
 use crate::{Host, service::Permits};
+use authentication::Confirmations;
 use forwarding::Connections;
 use routing::Routes;
 
@@ -95,6 +97,7 @@ struct Shared {
     terms: Arc<TermsFiles>,
     permits: Arc<Permits>,
     routes: Routes,
+    confirmations: Confirmations,
     connections: Connections,
 }
 
@@ -169,20 +172,9 @@ impl Repositories {
             terms,
             permits,
             routes: Routes::default(),
+            confirmations: Confirmations::default(),
             connections: Connections::default(),
         }))
-    }
-
-    /// Refuses a secret that the authority has not issued. Call it before [`execute`](Self::execute), which can wait for minutes.
-    pub fn check_signature(&self, repository: RepositoryName, secret: &RepositorySecret) -> Result<(), ArchiveRefusal> {
-        let Some(((destination, _), key)) = self.0.host.membership().zip(self.0.host.ticket_key()) else {
-            return Err(Code::ServerBusy.because("the server has no key for credentials yet"));
-        };
-        let is_signed = |key| secret.is_signed(key, repository, destination);
-        if is_signed(key) || self.0.host.former_ticket_keys().into_iter().any(is_signed) {
-            return Ok(());
-        }
-        Err(Code::TicketInvalid.because("the credential is incomplete, or belongs to another repository or destination"))
     }
 
     /// Whether the server has the state that it needs to route requests.

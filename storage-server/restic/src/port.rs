@@ -4,7 +4,7 @@ use std::{
     convert::Infallible,
     net::SocketAddr,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     time::Duration,
@@ -14,7 +14,7 @@ use async_trait::async_trait;
 use bursar_archives::{Repositories, Visit};
 use bursar_domain::RepositoryName;
 use bursar_net::{Activity, Connection, ConnectionHandler, ConnectionLimits, PeerPort};
-use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, RepositoryRequest, RepositorySecret};
+use bursar_protocol::{ArchiveRefusalCode as Code, RepositoryRequest, RepositorySecret};
 use hyper::{
     Method, Request, Response, body::Incoming, header::HOST, http::request::Parts, server::conn::http1, service::service_fn,
 };
@@ -27,7 +27,8 @@ use tracing::{debug, info};
 
 use crate::{
     body::{RequestBody, ResponseBody},
-    request, response,
+    request::{self, Parsed},
+    response::{self, Refused},
 };
 
 /// Longer than restic keeps an idle connection, so that the client is the one that closes it.
@@ -67,7 +68,7 @@ impl SharedPort {
             activity,
             // The ports for devices have the default timeout.
             connected_at: handshake_deadline - ConnectionLimits::default().handshake_timeout,
-            signed: Mutex::default(),
+            authenticated: Mutex::default(),
             is_visit_recorded: AtomicBool::new(false),
         });
         let service = service_fn(move |request| {
@@ -98,8 +99,8 @@ struct Client {
     remote: SocketAddr,
     activity: Activity,
     connected_at: Instant,
-    /// The last credential with a valid signature, so that it is verified once.
-    signed: Mutex<Option<(RepositoryName, RepositorySecret)>>,
+    /// The last credential that was no garbage, so that it is verified once.
+    authenticated: Mutex<Option<(RepositoryName, RepositorySecret)>>,
     /// For that credential. A proxy can send the requests of many devices on one connection.
     is_visit_recorded: AtomicBool,
 }
@@ -111,9 +112,8 @@ impl Client {
             return response::health(is_healthy);
         }
         let mut body = RequestBody::new(body);
-        let parsed = request::parse(&head, body.size());
-        let signed = parsed.and_then(|parsed| Ok(self.check_signature(&parsed.request).map(|()| parsed)?));
-        let parsed = match signed {
+        let arrived = Instant::now();
+        let parsed = match self.admit(request::parse(&head, body.size())).await {
             Ok(parsed) => parsed,
             Err(refused) => {
                 body.discard(DISCARDED_BYTES_MAX_UNSIGNED).await;
@@ -122,7 +122,7 @@ impl Client {
         };
         // Only now can the connection no longer be evicted.
         let work = self.activity.work();
-        let executed = self.repositories.execute(&parsed.request, &mut body).await;
+        let executed = self.repositories.execute_since(arrived, &parsed.request, &mut body).await;
         body.discard(DISCARDED_BYTES_MAX).await;
         if executed.is_ok() && !self.is_visit_recorded.swap(true, Relaxed) {
             self.record_visit(&head, &parsed.request);
@@ -156,14 +156,18 @@ impl Client {
         }
     }
 
-    fn check_signature(&self, request: &RepositoryRequest) -> Result<(), ArchiveRefusal> {
-        let credential = Some((request.repository, request.secret.clone()));
-        let mut signed = self.signed.lock().unwrap_or_else(PoisonError::into_inner);
-        if *signed != credential {
-            self.repositories.check_signature(request.repository, &request.secret)?;
-            *signed = credential;
+    async fn admit(&self, parsed: Result<Parsed, Refused>) -> Result<Parsed, Refused> {
+        let parsed = parsed?;
+        let credential = Some((parsed.request.repository, parsed.request.secret.clone()));
+        if *self.authenticated() != credential {
+            self.repositories.authenticate(&parsed.request).await?;
+            *self.authenticated() = credential;
             self.is_visit_recorded.store(false, Relaxed);
         }
-        Ok(())
+        Ok(parsed)
+    }
+
+    fn authenticated(&self) -> MutexGuard<'_, Option<(RepositoryName, RepositorySecret)>> {
+        self.authenticated.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

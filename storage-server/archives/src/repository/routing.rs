@@ -83,11 +83,21 @@ const fn is_temporary(code: Code) -> bool {
 impl Repositories {
     /// Carries out a request, here or at the home. `body` has the data of a put. For a deletion, it must end only while the client
     /// is still waiting.
-    #[boxed]
     pub async fn execute(&self, request: &RepositoryRequest, body: &mut dyn Chunks) -> Result<Contents, ArchiveRefusal> {
+        self.execute_since(Instant::now(), request, body).await
+    }
+
+    /// Like [`execute`](Self::execute), for a request that has waited since it `arrived`.
+    #[boxed]
+    pub async fn execute_since(
+        &self,
+        arrived: Instant,
+        request: &RepositoryRequest,
+        body: &mut dyn Chunks,
+    ) -> Result<Contents, ArchiveRefusal> {
         if matches!(request.operation, RepositoryOperation::Delete(_)) {
             // Its age is sent only once. The client decides whether to repeat it.
-            self.hold(request, Replay::new(&mut Age { body, arrived: Some(Instant::now()) }, 0)).await
+            self.hold(request, Replay::new(&mut Age { body, arrived: Some(arrived) }, 0)).await
         } else {
             self.hold(request, Replay::new(body, REPLAYED_BYTES_MAX)).await
         }

@@ -1,5 +1,6 @@
 //! The mirror of a restic repository.
 
+mod authentication;
 mod damaged_trash;
 mod gaps;
 mod journals;
