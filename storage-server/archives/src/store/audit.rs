@@ -58,6 +58,18 @@ impl LockedCopy<'_> {
         self.audit_suspects(Vec::new())
     }
 
+    /// Call it before choosing what to delete. A failed removal leaves a file without an entry, which a later audit would bring back.
+    pub(crate) fn add_withheld_files(&mut self) -> io::Result<()> {
+        if self.writer.has_withheld_files {
+            sync_copy(&*self.folder)?;
+            self.audit()?;
+        }
+        if self.writer.has_withheld_files {
+            return Err(io::Error::other("the directory of the copy cannot be synced"));
+        }
+        Ok(())
+    }
+
     /// Also compares the headers of `suspects` with their entries.
     pub(super) fn audit_suspects(&mut self, suspects: Vec<ObjectName>) -> io::Result<()> {
         let folder = &*self.folder;
@@ -136,6 +148,7 @@ impl LockedCopy<'_> {
         }
         self.writer.tails = saved.tails;
         self.writer.has_unsaved_findings = !saved.is_complete && !changes.is_empty();
+        self.writer.has_withheld_files = !may_record && state.has_journal();
         self.writer.unaudited_changes = 0;
 
         damaged.extend(unknown.into_iter().filter(|name| state.get(name).is_some_and(|entry| entry.hash.is_none())));

@@ -36,6 +36,8 @@ pub(super) struct Writer {
     has_unsynced_batches: bool,
     /// Whether the state has findings of an audit that neither file has taken.
     pub(super) has_unsaved_findings: bool,
+    /// Whether the state lacks files that an audit has found, because their names could not be synced.
+    pub(super) has_withheld_files: bool,
     /// Deletions for which neither disk had room.
     pub(super) unrecorded_deletions: BTreeSet<ObjectName>,
     /// What explains those deletions to other copies.

@@ -24,8 +24,11 @@ impl ArchiveStore {
     pub async fn roll_back(&self, terms: &Terms, to: Timestamp, now: Timestamp) -> Result<(), ArchiveRefusal> {
         let copy = terms.home.copy;
         let terms = Arc::new(terms.clone());
-        let locks =
-            self.read_catalogue(copy, |catalogue| catalogue.of_kind(ObjectKind::Locks).map(Object::name).collect()).await?;
+        let find_locks = |copy: &mut LockedCopy<'_>| {
+            copy.add_withheld_files()?;
+            Ok(copy.catalogue().of_kind(ObjectKind::Locks).map(Object::name).collect())
+        };
+        let locks = self.in_copy(copy, find_locks).await?;
         self.change_in_batches(&terms, locks, |copy, _, names| copy.remove(names)).await?;
         let ordered = Arc::clone(&terms);
         let roll_back = move |copy: &mut LockedCopy<'_>| {

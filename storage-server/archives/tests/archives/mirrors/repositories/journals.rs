@@ -252,6 +252,7 @@ async fn deletions_after_one_in_the_future_do_not_expire_together() {
     let ahead = source.terms.store(ahead).await.unwrap();
     delete(&source, put(&source, Data, "first", 10).await).await;
     let trash_horizon = source.disk.store.usage(&ahead).await.unwrap().last_deletion.unwrap();
+    assert!(trash_horizon > ahead.last_deletion, "the ledger would take it for a deletion whose delay has begun earlier");
     delete(&source, put(&source, Data, "second", 10).await).await;
 
     assert_eq!(source.disk.store.expire_trash(&Terms { trash_horizon, ..Terms::clone(&ahead) }).await.unwrap(), 1);
@@ -270,7 +271,7 @@ async fn correct_future_horizon(sites: &Sites) -> Timestamp {
 }
 
 /// Returns the number of expired objects.
-async fn carry_out(server: &Server, terms: Terms) -> usize {
+pub(super) async fn carry_out(server: &Server, terms: Terms) -> usize {
     let terms = server.terms.store(terms).await.unwrap();
     let terms = server.disk.store.carry_out(&server.terms, terms, &[].into(), server.clock.now()).await.unwrap();
     server.disk.store.expire_trash(&terms).await.unwrap()
@@ -397,6 +398,30 @@ async fn deletions_wait_for_a_reader_of_the_mirror() {
 
     delete(&sites.mirror, lock).await;
     mirror(&sites).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn lock_whose_removal_has_failed_does_not_return() {
+    for by_rollback in [false, true] {
+        let mut home = with_journals().await.source;
+        let lock = put(&home, Locks, "lock", 10).await;
+        let remove = async || {
+            if by_rollback {
+                home.disk.store.roll_back(&terms(HOME, Access::Backup), Timestamp(1), home.clock.now()).await.is_ok()
+            } else {
+                execute(&home, RepositoryOperation::Delete(lock), None).await.is_ok()
+            }
+        };
+        home.disk.faults.set(Fault::DirectorySyncsFail);
+        assert!(!remove().await);
+        assert!(!remove().await, "its file is still there");
+
+        home.disk.faults.set(Fault::None);
+        assert!(remove().await);
+
+        home.restart();
+        assert_eq!(execute(&home, RepositoryOperation::Stat(lock), None).await, Err(Code::ObjectNotFound));
+    }
 }
 
 #[tokio::test(start_paused = true)]
