@@ -45,7 +45,8 @@ pub fn compare(observed: &ClockOffsets) -> Comparison {
     if observed.voters <= 1 {
         return Comparison::Alone;
     }
-    let Some(middle) = Middle::of_all_voters(observed) else { return Comparison::TooFew };
+    let clocks = sorted_clocks(observed);
+    let Some(middle) = Middle::of_all_voters(&clocks, observed.voters) else { return Comparison::TooFew };
     if is_near(middle.earlier, 0) && is_near(middle.later, 0) {
         return Comparison::Confirmed;
     }
@@ -54,7 +55,7 @@ pub fn compare(observed: &ClockOffsets) -> Comparison {
     }
     // A node without a confirmed time takes one of these, so neither may come from a single wrong clock of another node. Its own
     // clock counts if that may be the median, because a time that is too early can be corrected.
-    let answered = Middle::of(&sorted_clocks(observed), 0);
+    let answered = Middle::of(&clocks, 0);
     Comparison::Undecided { earlier_ms: answered.earlier.min(middle.earlier.max(0)), later_ms: answered.later }
 }
 
@@ -74,9 +75,8 @@ struct Middle {
 
 impl Middle {
     /// Whatever the silent voters show. Otherwise a minority of wrong clocks could decide. `None` if too few answered.
-    fn of_all_voters(observed: &ClockOffsets) -> Option<Self> {
-        let clocks = sorted_clocks(observed);
-        (clocks.len() > observed.voters / 2).then(|| Self::of(&clocks, observed.voters.saturating_sub(clocks.len())))
+    fn of_all_voters(sorted_clocks: &[i64], voters: usize) -> Option<Self> {
+        (sorted_clocks.len() > voters / 2).then(|| Self::of(sorted_clocks, voters.saturating_sub(sorted_clocks.len())))
     }
 
     fn of(sorted_clocks: &[i64], silent: usize) -> Self {
@@ -103,7 +103,8 @@ const fn is_near(median: i64, clock: i64) -> bool {
 /// The voters to which the leader can transfer the leadership, because their clocks are close to the quorum's median. Empty if
 /// the leader's own clock is close enough or too few voters answered. With only two clocks it is unknown which one is wrong.
 pub fn transfer_targets(observed: &ClockOffsets) -> Vec<AuthorityNodeId> {
-    let Some(middle) = Middle::of_all_voters(observed).filter(|middle| middle.excludes_leader()) else { return Vec::new() };
+    let middle = Middle::of_all_voters(&sorted_clocks(observed), observed.voters);
+    let Some(middle) = middle.filter(|middle| middle.excludes_leader()) else { return Vec::new() };
     // A node that is close to either of the two qualifies.
     let is_near = |clock: i64| is_near(middle.earlier, clock) || is_near(middle.later, clock);
     observed.ahead_ms.iter().filter(|(_, ahead)| is_near(**ahead)).map(|(node, _)| *node).collect()
@@ -139,7 +140,10 @@ mod tests {
     #[test]
     fn minority_of_wrong_clocks_decides_nothing() {
         assert_eq!(compare(&observed(5, &[90_000, 90_000])), Comparison::Undecided { earlier_ms: 0, later_ms: 90_000 });
-        assert_eq!(transfer_targets_of(5, &[90_000, 90_000]), NONE);
+        assert_eq!(compare(&observed(5, &[-90_000, 90_000])), Comparison::Undecided { earlier_ms: 0, later_ms: 0 });
+        for ahead_ms in [[90_000, 90_000], [0, 90_000], [-90_000, 90_000]] {
+            assert_eq!(transfer_targets_of(5, &ahead_ms), NONE, "{ahead_ms:?}");
+        }
         assert_eq!(compare(&observed(5, &[0, 0])), Comparison::Confirmed);
         assert_eq!(compare(&observed(5, &[90_000; 3])), Comparison::Wrong { ahead_ms: 90_000 });
     }
