@@ -16,8 +16,6 @@ pub(crate) enum Cause {
     LostHistory,
     /// The authority has lost its history, so it refuses deletions until it knows all copies, and may not know a credential.
     NewEpoch,
-    /// A server that has not learned of a new cluster key refuses the credentials that were issued with it.
-    RotatedKey,
     /// The disk of the home has returned in an older state.
     OlderHome,
     /// The disk of the home was abandoned, and is attached again.
@@ -92,7 +90,7 @@ impl Exemptions {
     }
 
     pub fn excuse_refusal(&self, device: DeviceId) -> bool {
-        self.excuse(device, |cause| cause.affects_home() || matches!(cause, Cause::NewEpoch | Cause::RotatedKey))
+        self.excuse(device, |cause| cause.affects_home() || cause == Cause::NewEpoch)
     }
 
     fn excuse(&self, device: DeviceId, explains: impl Fn(Cause) -> bool) -> bool {

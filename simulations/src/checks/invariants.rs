@@ -250,11 +250,12 @@ impl Invariants {
     /// Starts again for a cluster that is restored or recovered, and is certain to keep only the records up to `kept`. No node of
     /// the former cluster may run.
     pub fn rewind(&mut self, kept: Revision) {
-        let Self { journals, endings, alarms, notifications, damage_reports, .. } = std::mem::take(self);
+        let Self { journals, endings, alarms, notifications, damage_reports, quotas, .. } = std::mem::take(self);
         let journals = journals.up_to(kept);
         // The faults that explain the alarms so far are no longer recent.
         let alarms = alarms.rewound(&journals);
-        *self = Self { journals, endings, alarms, notifications: notifications.rewound(), damage_reports, ..Self::default() };
+        let notifications = notifications.rewound();
+        *self = Self { journals, endings, alarms, notifications, damage_reports, quotas, ..Self::default() };
     }
 
     /// Checks that the given processes have converged, after a time without faults. All other processes are ignored.

@@ -191,22 +191,30 @@ impl Production {
 
     /// Waits until the given processes have converged, and a client could create and read an object.
     async fn wait_for_convergence(&self, simulation: &Arc<Simulation>, core: &BTreeSet<&str>) -> Result<(), InvariantViolation> {
-        let deadline = Instant::now() + CONVERGENCE;
         let probe = self.probe(simulation);
+        let check = || {
+            if !probe.is_finished() {
+                return Err(InvariantViolation::new("service", "no client could create a destination and read it"));
+            }
+            let mut invariants = self.invariants();
+            invariants.check_final(self.fleet(), core)?;
+            invariants.check_certificates(self.fleet(), simulation, core)
+        };
+        self.wait_until_holds(simulation, CONVERGENCE, check).await
+    }
+
+    /// For a fleet whose faults have ended, except for those that the plan leaves broken.
+    async fn wait_until_holds(
+        &self,
+        simulation: &Simulation,
+        limit: Duration,
+        check: impl Fn() -> Result<(), InvariantViolation>,
+    ) -> Result<(), InvariantViolation> {
+        let deadline = Instant::now() + limit;
         loop {
-            let found = if probe.is_finished() {
-                let mut invariants = self.invariants();
-                invariants
-                    .check_final(self.fleet(), core)
-                    .and_then(|()| invariants.check_certificates(self.fleet(), simulation, core))
-            } else {
-                Err(InvariantViolation::new("service", "no client could create a destination and read it"))
-            };
-            let Err(broken) = found else { return Ok(()) };
+            let Err(broken) = check() else { return Ok(()) };
             if Instant::now() >= deadline {
-                let ended_faults =
-                    if core.len() < self.fleet().processes().count() { "all other faults ended" } else { "all faults ended" };
-                let detail = format!("{} s after {ended_faults}, {}", CONVERGENCE.as_secs(), broken.detail);
+                let detail = format!("{} s after the faults ended, {}", limit.as_secs(), broken.detail);
                 return Err(InvariantViolation { detail, ..broken });
             }
             self.check_during(simulation, POLL_INTERVAL).await?;

@@ -70,12 +70,6 @@ impl Backups {
         }
     }
 
-    pub(super) fn expect_new_key(&mut self) {
-        for repository in &self.repositories {
-            self.exemptions.grant(repository.device, Cause::RotatedKey);
-        }
-    }
-
     /// All copies are merged, and the mirrors have caught up.
     pub(crate) fn end_exemptions(&mut self, now: Timestamp) {
         for Exemption { device, cause } in self.exemptions.end() {
@@ -83,12 +77,7 @@ impl Backups {
                 self.objects.retain(|(_, name), object| object.stored.is_some() || self.owners[name] != device);
             }
             for repository in self.repositories.iter_mut().filter(|repository| repository.device == device) {
-                if cause.brings_objects_back() {
-                    repository.bounds.allow_all_objects(now);
-                }
-                if cause.fences_credentials() {
-                    repository.fence_credential();
-                }
+                repository.note_recovery(cause, now);
             }
         }
     }
@@ -160,9 +149,8 @@ impl Worker {
     pub(super) async fn get_object(&mut self, number: u32) -> Result<(), OperationOutcome> {
         let index = self.object_index(number)?;
         let (archive, name, contents) = self.device()?.objects[index].clone();
-        let request = RequestTicket { access: TicketAccess::Restore, consistency: Consistency::default() };
-        let response = self.client.post(&format!("archives/{}/tickets", archive.0), &request, Change::default()).await;
-        let (ticket, mut read) = (self.ticket_in(response)?, Vec::new());
+        let ticket = self.ticket_for(archive, TicketAccess::Restore).await?;
+        let mut read = Vec::new();
         let got = async { self.connect(&ticket).await?.get(&name, ByteRange::ALL, &mut read).await }.await;
         if matches!(got, Err(ArchiveError::Corrupted { .. })) || (got.is_ok() && read != contents) {
             let detail = format!("a read of {name} in {archive} returned other bytes than were put");
@@ -219,9 +207,7 @@ impl Worker {
 
     /// Has the home read the objects of a damaged archive again, which it could not read while its disk failed.
     pub(crate) async fn verify_archive(&self, archive: ArchiveId) -> Result<(), OperationOutcome> {
-        let request = RequestTicket { access: TicketAccess::Verify, consistency: Consistency::default() };
-        let response = self.client.post(&format!("archives/{}/tickets", archive.0), &request, Change::default()).await;
-        let ticket = self.ticket_in(response)?;
+        let ticket = self.ticket_for(archive, TicketAccess::Verify).await?;
         let listing = async { self.connect(&ticket).await?.list().await }.await.map_err(|error| outcome_of(&error))?;
         for name in listing.objects.into_iter().map(|object| object.name).chain(listing.unreadable) {
             let _damaged_until_its_repair = async { self.connect(&ticket).await?.verify(&name).await }.await;
@@ -259,6 +245,11 @@ impl Worker {
         let response = device.client.post("devices/archive-tickets", &request, Change::default()).await;
         let ticket = self.ticket_in(response)?;
         Ok(self.device()?.ticket.insert(ticket).clone())
+    }
+
+    async fn ticket_for(&self, archive: ArchiveId, access: TicketAccess) -> Result<Ticket, OperationOutcome> {
+        let request = RequestTicket { access, consistency: Consistency::default() };
+        self.ticket_in(self.client.post(&format!("archives/{}/tickets", archive.0), &request, Change::default()).await)
     }
 
     fn ticket_in(&self, response: Result<Answer, ClientError>) -> Result<Ticket, OperationOutcome> {

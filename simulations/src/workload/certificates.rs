@@ -13,7 +13,6 @@ impl Worker {
 
     /// Also requests a new cluster key, so that both rotations overlap.
     pub(super) async fn rotate_ca(&mut self) -> OperationOutcome {
-        self.shared.backups().expect_new_key();
         self.send_write(async |client, change| client.post("cluster/certificates/rotate-key", &RotateKey {}, change).await).await;
         let body = RotateCa {};
         let outcome =

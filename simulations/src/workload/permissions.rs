@@ -26,6 +26,8 @@ use super::{IN_USE, OperationOutcome, Worker};
 /// The permissions of a service's role: those to change things, or only to see them.
 pub(super) const EXTENDED: [&str; 4] = ["destination", "event.read", "site.edit", "site.read"];
 pub(super) const REDUCED: [&str; 3] = ["destination.read", "event.read", "site.read"];
+/// A new role has it, and loses it for good with its first change.
+const WITHDRAWN: &str = "storage.server.read";
 /// The site and the destination that services and users change. No storage server belongs to them.
 const SITE: u64 = 2;
 const DESTINATION: u64 = 2;
@@ -42,6 +44,8 @@ pub(super) struct Token {
     id: u64,
     secret: Secret,
     client: Client,
+    /// That of a service.
+    role: Option<u64>,
 }
 
 /// A user who can sign in.
@@ -87,7 +91,8 @@ impl Worker {
         let client = self.clients.client_with(Some(issued.secret.clone()));
         // Each service starts with another node.
         client.start_with(&client.nodes()[service as usize % client.nodes().len()]);
-        let previous = self.shared.services().insert(service, Token { id: issued.id, secret: issued.secret, client });
+        let token = Token { id: issued.id, secret: issued.secret, client, role: Some(role) };
+        let previous = self.shared.services().insert(service, token);
         if let Some(token) = previous {
             self.revoke_with(&self.client.clone(), token).await;
         }
@@ -95,8 +100,8 @@ impl Worker {
     }
 
     async fn create_role(&mut self, service: u32) -> Result<u64, OperationOutcome> {
-        let body =
-            CreateRole { name: self.next_name(), copy_of: OPERATOR, description: None, permissions: Some(names(&EXTENDED)) };
+        let permissions = Some([names(&EXTENDED), names(&[WITHDRAWN])].concat());
+        let body = CreateRole { name: self.next_name(), copy_of: OPERATOR, description: None, permissions };
         let role: Role = self.create_object("roles", &body).await?;
         self.roles.insert(service, role.id);
         Ok(role.id)
@@ -105,7 +110,11 @@ impl Worker {
     pub(super) async fn edit_role(&mut self, service: u32, permissions: &[&str]) -> OperationOutcome {
         let Some(role) = self.roles.get(&service).copied() else { return OperationOutcome::Skipped };
         let body = EditRole { permissions: Some(names(permissions)), ..EditRole::default() };
-        self.send_write(async |client, change| client.patch(&format!("roles/{role}"), &body, change).await).await
+        let holder = self.shared.services().get(&service).filter(|token| token.role == Some(role)).cloned();
+        let change = self.next_change();
+        let response = self.client.patch(&format!("roles/{role}"), &body, change).await;
+        self.note_withdrawal(Vec::from_iter(holder.map(|token| token.secret)), "servers", &response);
+        self.outcome_of(response)
     }
 
     pub(super) async fn remove_role(&mut self, service: u32) -> OperationOutcome {
@@ -287,7 +296,7 @@ impl Worker {
         let body = IssueToken { name: self.next_name(), expires_at: None, setup_secret: None, service: false, grants };
         let IssuedToken { id, secret, .. } = self.create_object_with(client, "tokens", &body).await?;
         self.shared.secrets.text("the token of a user", secret.expose(), &[]);
-        Ok(Token { id, client: self.clients.client_with(Some(secret.clone())), secret })
+        Ok(Token { id, client: self.clients.client_with(Some(secret.clone())), secret, role: None })
     }
 
     async fn revoke_with(&mut self, client: &Client, token: Token) -> OperationOutcome {

@@ -1,4 +1,5 @@
-//! `revocations-hold`: a token, a session or a credential of restic is refused from its revocation on, for the rest of the run.
+//! `revocations-hold`: a token, a session or a credential of restic is refused from its revocation on, for the rest of the run. So is
+//! a read whose permission was withdrawn.
 
 use bursar_domain::{Cursor, Epoch, Revision};
 use bursar_wire::Secret;
@@ -11,7 +12,7 @@ use super::{OperationOutcome, Worker, cursor_of};
 
 const NAME: &str = "revocations-hold";
 
-/// The tokens and sessions whose end the authority has acknowledged.
+/// The tokens and sessions whose end or loss of a permission the authority has acknowledged.
 #[derive(Default)]
 pub(super) struct Revocations {
     secrets: Vec<Revoked>,
@@ -22,6 +23,8 @@ pub(super) struct Revocations {
 #[derive(Clone)]
 struct Revoked {
     secret: Secret,
+    /// What it may no longer read.
+    path: &'static str,
     at: Cursor,
 }
 
@@ -36,13 +39,18 @@ impl Revocations {
 impl Worker {
     /// `response` is that of a request which ends these tokens or sessions.
     pub(super) fn note_revocation(&self, secrets: Vec<Secret>, response: &Result<Answer, ClientError>) {
+        self.note_withdrawal(secrets, "sites", response);
+    }
+
+    /// `response` is that of a request which takes the permission to read `path` from these tokens or sessions.
+    pub(super) fn note_withdrawal(&self, secrets: Vec<Secret>, path: &'static str, response: &Result<Answer, ClientError>) {
         let Ok(answer) = response else { return };
         let at = cursor_of(answer.revision.as_deref().expect("the response to a change has its revision"));
         let mut revocations = self.shared.revocations();
         if Some(at.epoch) > revocations.lost {
             for secret in secrets {
-                if revocations.secrets.iter().all(|revoked| revoked.secret.expose() != secret.expose()) {
-                    revocations.secrets.push(Revoked { secret, at });
+                if revocations.secrets.iter().all(|revoked| revoked.secret.expose() != secret.expose() || revoked.path != path) {
+                    revocations.secrets.push(Revoked { secret, path, at });
                 }
             }
         }
@@ -64,15 +72,17 @@ impl Worker {
     /// For a fleet that has converged.
     pub(crate) async fn use_all_revoked(&self) {
         self.confirm_revocations();
-        let count = self.shared.revocations().secrets.len() + self.revoked_credentials().len();
-        join_all((0..).take(count).map(|choice| self.use_revoked(choice))).await;
+        let secrets = self.shared.revocations().secrets.clone();
+        join_all(secrets.iter().map(|revoked| self.use_revoked_secret(revoked))).await;
+        let credentials = self.revoked_credentials();
+        join_all(credentials.iter().zip(0..).map(|(credential, choice)| self.use_revoked_credential(credential, choice))).await;
     }
 
-    async fn use_revoked_secret(&self, Revoked { secret, at }: &Revoked) -> OperationOutcome {
-        let response = self.clients.client_with(Some(secret.clone())).get("sites", &ReadQuery::default()).await;
+    async fn use_revoked_secret(&self, Revoked { secret, path, at }: &Revoked) -> OperationOutcome {
+        let response = self.clients.client_with(Some(secret.clone())).get(path, &ReadQuery::default()).await;
         let is_kept = self.shared.revocations().secrets.iter().any(|revoked| revoked.at == *at);
         if response.is_ok() && is_kept {
-            self.shared.report(NAME, format_args!("a token or a session still works, although it has ended at {at}"));
+            self.shared.report(NAME, format_args!("a token or a session still reads {path}, although that has ended at {at}"));
         }
         self.outcome_of(response)
     }

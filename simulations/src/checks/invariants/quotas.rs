@@ -33,7 +33,7 @@ impl Quotas {
             let files = copies.filter_map(|copy| disks.durable_entries(&directory.join(copy))).flatten();
             let objects = files.filter(|(name, _)| name.starts_with("object.") && !name.starts_with("object.locks."));
             let used: u64 = objects.filter_map(|(_, file)| (file?.len() as u64).checked_sub(HEADER_BYTES)).sum();
-            let has_grown = self.used.insert(row.id, used).is_some_and(|before| used > before);
+            let has_grown = used > self.used.insert(row.id, used).unwrap_or(0);
             // A merge or a rebuild ignores the quota.
             let mut homes = backups.archives(state).filter(|archive| archive.home.store_point == row.id);
             if has_grown && used > quota + repaired && !homes.any(|archive| backups.exemptions.excuse_any_copy(archive.device)) {

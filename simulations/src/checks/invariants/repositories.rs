@@ -62,12 +62,13 @@ fn check_disks(
         }
     }
     // A mirror counts only for what the home may have lost. It can have that in its trash.
-    let repairable = &(&in_mirrors & &repository.damaged) - &visible;
-    backups.exemptions.excuse_if(!repairable.is_empty(), repository.device, Cause::DamagedFile);
-    match check(repository, &(&visible | &repairable)) {
-        Err(_) if backups.exemptions.excuse_home(repository.device) => check(repository, &(&in_own_copies | &in_mirrors)),
-        checked => checked,
+    let repairable = &in_mirrors & &repository.damaged;
+    let exemptions = &backups.exemptions;
+    let Err(detail) = check(repository, &visible) else { return Ok(()) };
+    if exemptions.excuse_if(check(repository, &(&visible | &repairable)).is_ok(), repository.device, Cause::DamagedFile) {
+        return Ok(());
     }
+    if exemptions.excuse_home(repository.device) { check(repository, &(&in_own_copies | &in_mirrors)) } else { Err(detail) }
 }
 
 fn intact(repository: &Repository, files: &Files) -> impl Iterator<Item = StoredFile> {

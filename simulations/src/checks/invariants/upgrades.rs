@@ -162,7 +162,7 @@ impl UnfinishedUpgrade {
     /// Returns `None` if all upgrades are finished. `observed` are the observations of the leader.
     pub fn find(state: &State, observed: Option<&ObservedNodes>) -> Option<Self> {
         let current = upgrade::current(state);
-        let missed = |row: &Server| Some((Machine::Server(row.id), upgrade::missed_upgrade(state, row.id)?.target().clone()));
+        let missed = |row: &Server| Some((Machine::Server(row.id), missed_version(state, row)?));
         let servers = state.servers().iter().filter(|row| row.is_present()).filter_map(|row| missed(row));
         let left_behind: Vec<_> = servers.chain(current.into_iter().flat_map(machines_without_former_version)).collect();
         if current.is_none() && left_behind.is_empty() {
@@ -173,6 +173,14 @@ impl UnfinishedUpgrade {
         let missing = left_behind.iter().map(|(machine, version)| format!("{machine} without version {version}"));
         Some(Self { waits: waits.chain(missing).collect(), left_behind })
     }
+}
+
+/// A trial can fail after the finalization. If the former version supports the feature level, the server only has an alert.
+fn missed_version(state: &State, server: &Server) -> Option<Version> {
+    let running = upgrade::version_of(state, Machine::Server(server.id));
+    let is_newer = |last: &&Upgrade| last.phase == Phase::Finalized && running.is_some_and(|running| running < last.to);
+    let last = || state.upgrades().iter().next_back().map(|last| &**last).filter(is_newer);
+    upgrade::missed_upgrade(state, server.id).or_else(last).map(|missed| missed.target().clone())
 }
 
 /// A machine that has joined with the new version has no other program to return to. Its failure names the remedy.

@@ -1,9 +1,10 @@
 //! restic clients, and an operator who rolls their repositories back.
 
 use super::archives::outages;
+use super::users::add_uses_of_revoked;
 use super::{DURATION_MS, FAULTS_UNTIL_MS, random_times};
 use crate::faults::points::Crash;
-use crate::plan::clients::{ARCHIVE_OPERATOR, REPOSITORY_OPERATOR, RESTIC_CLIENTS, SERVICE_FOLLOWER};
+use crate::plan::clients::{ARCHIVE_OPERATOR, REPOSITORY_OPERATOR, RESTIC_CLIENTS};
 use crate::plan::{Action, Fault, FaultKind, Plan, Role};
 use crate::runtime::random::{CERTAIN, RandomStream};
 
@@ -25,9 +26,7 @@ pub(super) fn add_to(plan: &mut Plan, rng: &mut RandomStream) {
     for at_ms in random_times(rng, SUBJECT_MAX / 2..DURATION_MS, 4_000..=16_000) {
         plan.add_operation(at_ms, REPOSITORY_OPERATOR, Action::RestorePast, rng.within(0..=SUBJECT_MAX));
     }
-    for at_ms in random_times(rng, 0..DURATION_MS, 1_000..=5_000) {
-        plan.add_operation(at_ms, SERVICE_FOLLOWER, Action::UseRevoked, rng.within(0..=SUBJECT_MAX));
-    }
+    add_uses_of_revoked(plan, rng);
     if rng.happens(CERTAIN / 2) {
         add_cancellation_after_seal(plan, rng);
     }

@@ -19,6 +19,11 @@ pub(super) fn add_to(plan: &mut Plan, rng: &mut RandomStream) {
     for at_ms in random_times(rng, 0..DURATION_MS, 5_000..=15_000) {
         plan.add_operation(at_ms, SERVICE_FOLLOWER, Action::FollowAsService, rng.below(clients.min(SERVICES).into()));
     }
+    add_uses_of_revoked(plan, rng);
+}
+
+/// Of tokens, sessions and the credentials of restic.
+pub(super) fn add_uses_of_revoked(plan: &mut Plan, rng: &mut RandomStream) {
     for at_ms in random_times(rng, 0..DURATION_MS, 1_000..=5_000) {
         plan.add_operation(at_ms, SERVICE_FOLLOWER, Action::UseRevoked, rng.below(1_000));
     }

@@ -8,7 +8,7 @@ use bursar_wire::client::{Change, Client};
 use bursar_wire::cluster::{InviteMember, IssuedInvitation, Member, MemberIntent};
 use bursar_wire::invitation::Invitation;
 use bursar_wire::query::ReadQuery;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::authority_nodes::Initialisation;
 use super::servers::STOP_DELAY;
@@ -22,6 +22,7 @@ use crate::simulation::Simulation;
 const CATCH_UP_STEPS_MAX: u32 = 3;
 /// Some client writes within this time.
 const BARE_MAJORITY_FOR: Duration = Duration::from_secs(2);
+const COMMIT_POLL: Duration = Duration::from_millis(1);
 
 impl Fleet {
     /// Adds a node that is not a member, and returns when it has joined. Retries every step that fails.
@@ -163,25 +164,29 @@ impl Fleet {
         }
         let _active_fault = simulation.fault_log.begin(&due_fault.fault.kind);
         let is_aimed = matches!(due_fault.fault.kind, FaultKind::DamagedLogOfMajority { .. });
-        let others = if is_aimed { self.other_voters(node) } else { Vec::new() };
-        let (without_write, with_write) = others.split_at(others.len() / 2);
+        let mut stop_and_damage = async || {
+            host.disable(process);
+            sleep(STOP_DELAY).await;
+            lock(&node.lifecycle).has_damaged_log = true;
+            log().damage_last_write();
+            due_fault.record_injection();
+        };
         if is_aimed {
+            let others = self.other_voters(node);
+            let (without_write, with_write) = others.split_at(others.len() / 2);
             disable_all(without_write);
-            sleep(BARE_MAJORITY_FOR).await;
-        }
-        host.disable(process);
-        sleep(STOP_DELAY).await;
-        lock(&node.lifecycle).has_damaged_log = true;
-        log().damage_last_write();
-        due_fault.record_injection();
-        if is_aimed {
+            let _unless_no_client_writes = timeout(BARE_MAJORITY_FOR, self.until_commit_is_unknown_to(node)).await;
+            stop_and_damage().await;
             disable_all(with_write);
             enable_all(without_write);
             host.enable(process);
+            sleep(duration).await;
+            enable_all(with_write);
+        } else {
+            stop_and_damage().await;
+            sleep(duration).await;
+            host.enable(process);
         }
-        sleep(duration).await;
-        enable_all(with_write);
-        host.enable(process);
         let repaired = until("a node has repaired its log", async || (!log().needs_repair()).then_some(())).await;
         let removes = |kind: &FaultKind| matches!(kind, FaultKind::NodeDataLoss { .. } | FaultKind::RetiredNode { .. });
         match repaired {
@@ -195,6 +200,21 @@ impl Fleet {
         }
         lock(&node.lifecycle).has_damaged_log = false;
         Ok(())
+    }
+
+    /// Waits until the leader has applied a write that the node has in its log alone. The node must have been there for that write, so
+    /// it first catches up.
+    async fn until_commit_is_unknown_to(&self, node: &AuthorityNode) {
+        let revision = |node: &AuthorityNode| Some(node.running()?.1.latest().revision());
+        let is_behind = || self.leader().and_then(revision) > revision(node);
+        // A write that is under way may still have reached the stopped nodes.
+        sleep(STOP_DELAY).await;
+        while is_behind() {
+            sleep(COMMIT_POLL).await;
+        }
+        while !is_behind() {
+            sleep(COMMIT_POLL).await;
+        }
     }
 
     /// The voters that have joined, except for one. The leader is the last of them.

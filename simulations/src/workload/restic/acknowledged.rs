@@ -10,6 +10,7 @@ use bytes::Bytes;
 
 use super::Credential;
 use super::bounds::{Bounds, Keys, RollbackOutcome};
+use crate::checks::exemptions::Cause;
 use crate::workload::{DESTINATION, OFFSITE};
 
 #[derive(Debug)]
@@ -131,13 +132,16 @@ impl Repository {
     /// A mirror with these objects takes over, and an operator accepts the loss of all others.
     pub(crate) fn keep_only(&mut self, kept: &Keys, now: Timestamp) {
         self.lose(&(&self.acknowledged - kept));
-        self.bounds.allow_all_objects(now);
-        self.fence_credential();
+        self.note_recovery(Cause::LostHome, now);
     }
 
-    pub(in crate::workload) fn fence_credential(&mut self) {
+    /// What remains of a fault after the fleet has recovered from it.
+    pub(in crate::workload) fn note_recovery(&mut self, cause: Cause, now: Timestamp) {
+        if cause.brings_objects_back() {
+            self.bounds.allow_all_objects(now);
+        }
         if let Some(credential) = &mut self.credential {
-            credential.is_fenced = true;
+            credential.is_fenced |= cause.fences_credentials();
         }
     }
 

@@ -17,8 +17,7 @@ pub(crate) type Keys = BTreeSet<ObjectKey>;
 
 #[derive(Debug, Default)]
 pub(crate) struct Bounds {
-    least: Past<Timestamp, Keys>,
-    most: Past<Timestamp, Keys>,
+    shown: Pasts,
     /// The objects whose put has begun, unless it was acknowledged or a deletion has followed.
     uploading: Keys,
     /// Those for which an attempt of their put can still arrive.
@@ -36,8 +35,7 @@ pub(crate) struct Bounds {
 struct Rollback {
     to: Timestamp,
     /// The bounds if it is refused.
-    least_without_it: Past<Timestamp, Keys>,
-    most_without_it: Past<Timestamp, Keys>,
+    without_it: Pasts,
     outcome: RollbackOutcome,
 }
 
@@ -48,34 +46,37 @@ pub(super) enum RollbackOutcome {
     Accepted,
 }
 
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct Expected {
-    pub least: Keys,
-    pub most: Keys,
+#[derive(Clone, Debug, Default)]
+pub(super) struct Between<T> {
+    pub least: T,
+    pub most: T,
 }
+
+pub(super) type Expected = Between<Keys>;
+type Pasts = Between<Past<Timestamp, Keys>>;
 
 impl Bounds {
     /// The objects that are certain to be visible now.
     pub fn least(&self) -> Keys {
-        self.least.latest()
+        self.shown.least.latest()
     }
 
     /// For a request that has lasted for this period.
     pub(super) fn during(&self, period: RangeInclusive<Timestamp>) -> Expected {
         // A millisecond can have several changes.
         let period = Timestamp(period.start().0.saturating_sub(1))..=*period.end();
-        Expected { least: self.least.always_visible(period.clone()), most: self.most.ever_visible(period) }
+        Expected { least: self.shown.least.always_visible(period.clone()), most: self.shown.most.ever_visible(period) }
     }
 
     /// The state for a time that the home has recorded, and that can be wrong. The past has no locks.
     pub(super) fn recorded_at(&self, time: Timestamp, now: Timestamp) -> Expected {
         let is_recorded_in_time = |change: &Timestamp| change.plus_ms(self.clocks.of_records(*change).ahead_ms) <= time;
-        let changes = self.least.moments(..).chain(self.most.moments(..));
+        let changes = self.shown.least.moments(..).chain(self.shown.most.moments(..));
         let start = changes.filter(is_recorded_in_time).max().unwrap_or_default();
         let period = start..=time.plus_ms(self.clocks.of_records(now).behind_ms);
         Expected {
-            least: without_locks(self.least.always_visible(period.clone())),
-            most: without_locks(self.most.ever_visible(period)),
+            least: without_locks(self.shown.least.always_visible(period.clone())),
+            most: without_locks(self.shown.most.ever_visible(period)),
         }
     }
 
@@ -91,9 +92,8 @@ impl Bounds {
     pub(super) fn begin_put(&mut self, key: ObjectKey, now: Timestamp) {
         self.uploading.insert(key);
         self.unsettled.insert(key);
-        change(&mut self.most, now, |keys| keys.insert(key));
-        if let Some(rollback) = &mut self.rollback {
-            change(&mut rollback.most_without_it, now, |keys| keys.insert(key));
+        for pasts in self.all() {
+            change(&mut pasts.most, now, |keys| keys.insert(key));
         }
     }
 
@@ -105,38 +105,40 @@ impl Bounds {
             self.unsettled.remove(&key);
         }
         if self.uploading.remove(&key) {
-            let least = self.rollback.as_mut().map_or(&mut self.least, |rollback| &mut rollback.least_without_it);
-            change(least, now, |keys| keys.insert(key));
+            change(&mut self.without_rollback().least, now, |keys| keys.insert(key));
         }
     }
 
     pub(super) fn begin_deletion(&mut self, key: ObjectKey, now: Timestamp) {
         self.uploading.remove(&key);
-        change(&mut self.least, now, |keys| keys.remove(&key));
-        if let Some(rollback) = &mut self.rollback {
-            change(&mut rollback.least_without_it, now, |keys| keys.remove(&key));
+        for pasts in self.all() {
+            change(&mut pasts.least, now, |keys| keys.remove(&key));
         }
     }
 
     pub(super) fn acknowledge_deletion(&mut self, key: ObjectKey, now: Timestamp) {
         if !self.unsettled.contains(&key) {
-            let most = self.rollback.as_mut().map_or(&mut self.most, |rollback| &mut rollback.most_without_it);
-            change(most, now, |keys| keys.remove(&key));
+            change(&mut self.without_rollback().most, now, |keys| keys.remove(&key));
         }
+    }
+
+    /// A request widens the bounds, with and without a rollback that has not ended.
+    fn all(&mut self) -> impl Iterator<Item = &mut Pasts> {
+        [&mut self.shown].into_iter().chain(self.rollback.as_mut().map(|rollback| &mut rollback.without_it))
+    }
+
+    /// A response narrows only these, because a rollback can undo its change.
+    fn without_rollback(&mut self) -> &mut Pasts {
+        self.rollback.as_mut().map_or(&mut self.shown, |rollback| &mut rollback.without_it)
     }
 
     /// Until it ends, the repository can show any mix of the two states.
     pub(super) fn begin_rollback(&mut self, to: Timestamp, now: Timestamp) {
         self.end_rollback(now);
         let target = self.recorded_at(to, now);
-        self.rollback = Some(Rollback {
-            to,
-            least_without_it: self.least.clone(),
-            most_without_it: self.most.clone(),
-            outcome: RollbackOutcome::Unknown,
-        });
-        self.least.show(now, &self.least.latest() & &target.least);
-        self.most.show(now, &self.most.latest() | &target.most);
+        self.rollback = Some(Rollback { to, without_it: self.shown.clone(), outcome: RollbackOutcome::Unknown });
+        self.shown.least.show(now, &self.shown.least.latest() & &target.least);
+        self.shown.most.show(now, &self.shown.most.latest() | &target.most);
     }
 
     pub(super) fn note_rollback(&mut self, outcome: RollbackOutcome) {
@@ -145,19 +147,14 @@ impl Bounds {
 
     /// Returns whether one has certainly taken place. No earlier request has an effect after that.
     pub(super) fn end_rollback(&mut self, now: Timestamp) -> bool {
-        let Some(Rollback { to, least_without_it, most_without_it, outcome }) = self.rollback.take() else { return false };
+        let Some(Rollback { to, without_it, outcome }) = self.rollback.take() else { return false };
         match outcome {
             RollbackOutcome::Unknown => self.uploading.clear(),
-            RollbackOutcome::Refused => {
-                self.least = least_without_it;
-                self.most = most_without_it;
-            }
+            RollbackOutcome::Refused => self.shown = without_it,
             RollbackOutcome::Accepted => {
                 let target = self.recorded_at(to, now);
-                self.least.show(now, target.least);
-                // A rollback removes the locks, but a failing disk can keep them.
-                let locks = self.most.latest().into_iter().filter(|key| key.kind == ObjectKind::Locks);
-                self.most.show(now, locks.chain(target.most).collect());
+                self.shown.least.show(now, target.least);
+                self.shown.most.show(now, target.most);
                 self.uploading.clear();
                 self.unsettled.clear();
             }
@@ -172,14 +169,14 @@ impl Bounds {
 
     /// An operator accepts the loss of these objects.
     pub(super) fn lose(&mut self, lost: &Keys) {
-        self.least.lose(lost);
+        self.shown.least.lose(lost);
     }
 
     /// A copy that has missed deletions, or that lacks a part of the past, has become the home or was merged into it.
-    pub(in crate::workload) fn allow_all_objects(&mut self, now: Timestamp) {
-        let all = self.most.ever_visible(Timestamp(0)..=now);
-        self.most = Past::default();
-        self.most.show(Timestamp(0), all);
+    pub(super) fn allow_all_objects(&mut self, now: Timestamp) {
+        let all = self.shown.most.ever_visible(Timestamp(0)..=now);
+        self.shown.most = Past::default();
+        self.shown.most.show(Timestamp(0), all);
         self.give_up_past(now);
     }
 }

@@ -38,8 +38,7 @@ impl Worker {
             let device = AddDevice { name: device_name(number), destination: DESTINATION, group: None, access: None };
             let change = self.next_change();
             let (issued, credential) = self.credential_in(&self.client.post("devices", &device, change).await?);
-            let path = format!("archives/{}/credentials", issued.archive.id);
-            let known: CredentialList = self.client.get(&path, &ReadQuery::default()).await?.json()?;
+            let known = self.credentials_of(issued.archive.id).await?;
             self.shared.backups().keeps_device_files = known.items.iter().any(|status| status.address.is_some());
             let device = DeviceId(issued.archive.device);
             self.shared.backups().devices.insert(device);
@@ -107,8 +106,7 @@ impl Worker {
 
     async fn remedy_lockout(&mut self, number: usize) -> Result<(), ClientError> {
         let archive = self.shared.backups().repositories[number].archive.0;
-        let known: CredentialList =
-            self.client.get(&format!("archives/{archive}/credentials"), &ReadQuery::default()).await?.json()?;
+        let known = self.credentials_of(archive).await?;
         let has_cause = |code: &str| known.items.iter().any(|status| status.locked_out.as_deref() == Some(code));
         if known.has_suspended() {
             let change = self.next_change();
@@ -124,6 +122,24 @@ impl Worker {
             self.replace_credential(number, None).await;
         }
         Ok(())
+    }
+
+    /// A credential that no client has used still names one server, as after a lost response. If that is removed, its alert needs a
+    /// person.
+    pub(crate) async fn revoke_credentials_of_lost_servers(&mut self) {
+        let archives = Vec::from_iter(self.shared.backups().repositories.iter().map(|repository| repository.archive.0));
+        for archive in archives {
+            let Ok(known) = self.credentials_of(archive).await else { continue };
+            for status in known.items {
+                if status.last_used_at.is_none() && status.locked_out.as_deref() == Some("address_lost") {
+                    self.delete(&format!("archives/{archive}/credentials/{}", status.credential.id)).await;
+                }
+            }
+        }
+    }
+
+    async fn credentials_of(&self, archive: u64) -> Result<CredentialList, ClientError> {
+        self.client.get(&format!("archives/{archive}/credentials"), &ReadQuery::default()).await?.json()
     }
 
     /// A client has no credential if a rollback has lasted longer than the operator has waited.

@@ -1,6 +1,6 @@
 //! An operator uses further credentials: to restore a state of the past, to exceed their access, and after their revocation.
 
-use bursar_domain::Timestamp;
+use bursar_domain::{DeviceId, Timestamp};
 use bursar_protocol::ObjectKind;
 use bursar_wire::client::ClientError;
 use bursar_wire::repositories::{CredentialAccess, RequestCredential};
@@ -28,7 +28,8 @@ impl Worker {
     pub(in crate::workload) async fn exceed_access(&mut self, choice: u32) -> Attempt {
         let repository = (choice / 2 % REPOSITORIES) as usize;
         let access = if choice.is_multiple_of(2) { CredentialAccess::Append } else { CredentialAccess::Restore };
-        let borrowed = self.borrow(repository, request_for(DESTINATION, Some(access))).await?.map_err(OperationOutcome::of)?;
+        let device = self.device_of(repository)?;
+        let borrowed = self.borrow(device, request_for(DESTINATION, Some(access))).await.map_err(OperationOutcome::of)?;
         let attempt = async {
             let mut restic = self.restic(repository, choice)?.with_credential(borrowed.credential.clone(), None);
             if access == CredentialAccess::Restore {
@@ -48,7 +49,7 @@ impl Worker {
         let repository = (by_ms % REPOSITORIES) as usize;
         let time = Timestamp(self.clients.now().0 - u64::from(by_ms));
         let request = RequestCredential { at: Some(rfc3339(time)), ..request_for(DESTINATION, None) };
-        let borrowed = match self.borrow(repository, request).await? {
+        let borrowed = match self.borrow(self.device_of(repository)?, request).await {
             Ok(borrowed) => borrowed,
             Err(error) => {
                 if is_expired(&error) {
@@ -65,18 +66,17 @@ impl Worker {
         attempt
     }
 
-    /// The outer error says that the repository does not exist.
-    async fn borrow(&mut self, repository: usize, request: RequestCredential) -> Attempt<Result<Borrowed, ClientError>> {
-        let device = self.shared.backups().repositories.get(repository).ok_or(OperationOutcome::Skipped)?.device;
+    fn device_of(&self, repository: usize) -> Attempt<DeviceId> {
+        Ok(self.shared.backups().repositories.get(repository).ok_or(OperationOutcome::Skipped)?.device)
+    }
+
+    async fn borrow(&mut self, device: DeviceId, request: RequestCredential) -> Result<Borrowed, ClientError> {
         let change = self.next_change();
-        let answer = match self.client.post(&format!("devices/{}/credentials", device.0), &request, change).await {
-            Ok(answer) => answer,
-            Err(error) => return Ok(Err(error)),
-        };
+        let answer = self.client.post(&format!("devices/{}/credentials", device.0), &request, change).await?;
         let (issued, credential) = self.credential_in(&answer);
         // The home needs a moment to learn of it.
         sleep(RETRY_DELAY).await;
-        Ok(Ok(Borrowed { credential, path: format!("archives/{}/credentials/{}", issued.archive.id, issued.credential.id) }))
+        Ok(Borrowed { credential, path: format!("archives/{}/credentials/{}", issued.archive.id, issued.credential.id) })
     }
 
     async fn revoke(&mut self, repository: usize, Borrowed { credential, path }: Borrowed) {
