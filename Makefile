@@ -1,6 +1,6 @@
 # The README uses `make run`, `make test` and `make package`. The other targets are tools for developers.
 
-.PHONY: help setup build optimized package run clean-demo test test-full test-status check simulate soak bench
+.PHONY: help setup build optimized package run clean-demo test test-full test-status check simulate mutants soak bench
 
 DEMO_DIR ?= demo-data
 
@@ -48,6 +48,11 @@ JOBS ?= $(shell nproc)
 simulate: ## Simulate one fleet for each seed (SEEDS=0..20)
 	BURSAR_TEST_SCALE=full scripts/test simulations --no-run
 	$${CARGO_TARGET_DIR:-target}/simulation/bursar-simulate sweep --seeds $(SEEDS) --jobs $(JOBS) --all
+
+SEED ?= 1
+
+mutants: setup ## Run the tests against 200 random mutants of the data path, the log repair and the rules of archives and upgrades (SEED=1)
+	scripts/mutants --seed $(SEED)
 
 SOAK_TESTS ?= soak:: large_state:: large_repositories:: many_servers::goals archive_balance:: archive_kills::
 
