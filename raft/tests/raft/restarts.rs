@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use bursar_storage::engine::Engine;
+
 use crate::support::*;
 
 /// The node may have lost a vote in the newest term, so it must not follow the leader of an earlier one.
@@ -31,6 +33,52 @@ async fn node_with_a_damaged_log_adopts_the_newest_term() {
 
     assert!(follower.node.status_when(soon(), |status| status.term == term).await.is_some());
     stop_all(nodes.into_iter().chain([follower])).await;
+}
+
+/// The silent voter may lead a later term, in which the node has voted.
+#[tokio::test(start_paused = true)]
+async fn node_with_a_damaged_log_takes_no_entries_while_a_voter_is_silent() {
+    let cluster = Cluster::new(|_| {});
+    let (leader, mut nodes) = cluster.three_with_leader().await;
+    let damaged = nodes.remove(0);
+    let id = damaged.node.id().0;
+    cluster.create_site(&damaged.node, "Bern").await.unwrap();
+    let disk = damaged.stop().await;
+    disk.log.damage_last_write();
+    stop_all(nodes).await;
+
+    let damaged = cluster.start(id, disk).await;
+
+    assert!(cluster.create_site(&leader.node, "Chur").await.is_err());
+    stop_all([leader, damaged]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn repair_of_a_log_waits_for_all_that_may_be_lost() {
+    let mut cluster = Cluster::new(|_| {});
+    let (leader, mut nodes) = cluster.three_with_leader().await;
+    let damaged = nodes.remove(0);
+    let id = damaged.node.id().0;
+    let disk = damaged.stop().await;
+    disk.log.damage_last_write();
+    cluster.create_site(&leader.node, "Bern").await.unwrap();
+
+    // The others respond to its survey, but send no entries.
+    cluster.configure = |config| {
+        config.election_timeout = Duration::from_secs(600)..Duration::from_secs(1_200);
+        config.follows_round_trips = false;
+    };
+    let mut others = Vec::new();
+    for running in nodes.into_iter().chain([leader]) {
+        let id = running.node.id().0;
+        cluster.partitions.mute(id);
+        others.push(cluster.start(id, running.stop().await).await);
+    }
+    let damaged = cluster.start(id, disk).await;
+    tokio::time::sleep(Duration::from_secs(10)).await;
+
+    assert!(damaged.disk.log.needs_repair());
+    stop_all(others.into_iter().chain([damaged])).await;
 }
 
 /// A follower applies committed entries before its own log has synced them. It can pass them on only in a checkpoint.

@@ -505,7 +505,39 @@ impl State {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
+
+    fn with_objects(format: Format, names: &[&str]) -> State {
+        let mut state = State::with_history(format);
+        for name in names {
+            let entry = Entry { size: 1, hash: Some(Hash::of(name.as_bytes())) };
+            state.apply(&state.change_of(name.parse().expect("a valid name"), entry, None));
+        }
+        state
+    }
+
+    /// Equal heads do not show that a copy has lost a record, so only the digests keep such a mirror from being in sync.
+    #[test]
+    fn digests_tell_each_set_of_objects_from_the_others() {
+        let sets = [&[][..], &["config.1"], &["config.2"], &["config.1", "config.2"], &["config.1.5"], &["config.1.6"]];
+        for format in [Format::Restic, Format::Objects] {
+            let digests = BTreeSet::from_iter(sets.map(|names| with_objects(format, names).whole_digest()));
+            assert_eq!(digests.len(), sets.len());
+
+            let mut by_detour = with_objects(format, &["config.2", "config.3", "config.1"]);
+            by_detour.apply(&Change::Delete("config.3".parse().expect("a valid name")));
+            assert_eq!(by_detour.whole_digest(), with_objects(format, sets[3]).whole_digest());
+        }
+    }
+
+    #[test]
+    fn copy_without_a_journal_includes_no_position() {
+        let position = Some(Position { run: 1, number: 1, chain: 1 });
+        assert!(State::default().includes(Head::UNKNOWN));
+        assert!(!State::default().includes(Head { position, partial: None }));
+    }
 
     #[test]
     fn only_the_oldest_removals_are_forgotten() {

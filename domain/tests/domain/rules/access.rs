@@ -3,7 +3,7 @@
 use bursar_domain::{
     Actor, AuthorityNodeId, Blocker, Command, DestinationId, Effect, Event, FieldFault, Grant, Level, ObjectRef, OperationId,
     Permission, Place, Proposal, Rejection, Reply, RoleId, Scope, ServerId, SiteId, State, Submission, TokenId, UserId, alert,
-    destination,
+    destination, device_group,
     permission::PermissionSet,
     role::{self, Role, SYSTEM_ADMINISTRATOR},
     server::{self, JoinFailure},
@@ -171,6 +171,17 @@ fn ledger(given: Given) -> Ledger {
 }
 
 rules! {
+    fn automatic_upgrades_of_devices_need_the_permission_to_start_one() {
+        let alice = || [custom_role_created(&["device.group.edit"]), user_created(ALICE, "alice", &[CUSTOM_ROLE_GRANT]), signed_in(2, ALICE)];
+        let given = || a_cluster().at_level(Level::FOURTH).and(alice());
+        let create = |automatic| {
+            let settings = device_group::Change { automatic: Some(automatic), ..device_group::Change::default() };
+            Command::from(device_group::Command::Create { name: "laptops".into(), settings })
+        };
+        given().when(ALICE_SESSION, create(false)).then_kinds(&["device_group.created"]);
+        given().when(ALICE_SESSION, create(true)).refused("permission_missing");
+    }
+
     fn users_and_roles_need_the_third_level() {
         assert!(a_cluster().into_state().roles().is_empty());
         assert_eq!(at_third_level().into_state().roles().len(), 6);

@@ -117,6 +117,28 @@ fn acknowledgement_does_not_cover_further_devices() {
 }
 
 #[test]
+fn acknowledgement_ends_with_a_further_device_but_not_with_a_return() {
+    let mut fleet = two_laptops();
+    let third = fleet.add_repository(StorePointId(1));
+    let roll_back = |fleet: &mut Fleet, archive| {
+        fleet.run(ADMINISTRATOR, Fleet::on_repository(archive, repository::Command::RollBack { to: fleet.now }));
+        fleet.store_terms(archive);
+    };
+    let alert = |fleet: &Fleet| firing(fleet, Kind::DevicesLockedOut, ObjectRef::Cluster).expect("the alert").clone();
+    roll_back(&mut fleet, FIRST);
+    roll_back(&mut fleet, SECOND);
+    let alerts = vec![alert(&fleet).id];
+    fleet.run(ADMINISTRATOR, alert::Command::Acknowledge { alerts, note: String::new(), unnoted_only: false });
+
+    let renewed = add_credential(&mut fleet, FIRST);
+    fleet.use_credential(FIRST, renewed, Presented::Unknown);
+    assert!(alert(&fleet).acknowledgement.is_some());
+
+    roll_back(&mut fleet, third);
+    assert_eq!(alert(&fleet).acknowledgement, None);
+}
+
+#[test]
 fn former_address_of_a_destination_stays_while_it_is_named() {
     let mut fleet = Fleet::new(2, 1);
     set_address(&mut fleet, "unused.example:4286");
@@ -258,6 +280,23 @@ fn home_of_a_lost_history_returns_its_credentials() {
     assert_eq!(locked_out(&fleet), "");
 }
 
+/// Below feature level 7, a revocation leaves only a gap in the IDs.
+#[test]
+fn credential_that_was_revoked_before_the_upgrade_does_not_return() {
+    let mut fleet = Fleet::at_level(Level::SIXTH, 2, 1);
+    fleet.add_repository(StorePointId(1));
+    add_credential(&mut fleet, FIRST);
+    let [kept, revoked] = fleet.repository(FIRST).credentials[..] else { panic!("expected two credentials") };
+    fleet.run(ADMINISTRATOR, Fleet::on_repository(FIRST, repository::Command::RevokeCredential { credential: revoked.id }));
+    fleet.run(ADMINISTRATOR, cluster::Command::RaiseLevel { level: Level::SEVENTH });
+    recover(&mut fleet);
+
+    let report = ClientReport::FormerCredentials { guid: fleet.archive(FIRST).guid, credentials: vec![kept, revoked] };
+    fleet.report(ServerId(2), Report::Client(report));
+
+    assert_eq!(fleet.repository(FIRST).credentials, [kept]);
+}
+
 #[test]
 fn own_certificate_has_an_alert_before_it_expires() {
     let mut fleet = two_laptops();
@@ -322,6 +361,12 @@ fn promotion_suspends_until_the_running_backup_has_ended() {
     fleet.report(ServerId(2), Report::Client(ClientReport::EarlierRunsEnded { copy: fleet.archive(FIRST).home.copy }));
     assert_eq!(restriction(&fleet), Some(Restriction::NeedsLock));
     assert_eq!(locked_out(&fleet), "");
+}
+
+#[test]
+fn runs_are_unknown_if_their_locks_fill_a_report() {
+    assert_eq!(rebuild(&mut lost_home(15)), Some(Restriction::EarlierRuns));
+    assert_eq!(rebuild(&mut lost_home(16)), Some(Restriction::UnknownRuns));
 }
 
 #[test]

@@ -265,6 +265,15 @@ rules! {
         an_upgrade().and([returned.into()]).when(NODE, check_in(1, "0.1.0")).then([]);
     }
 
+    fn release_without_apps_is_not_for_devices() {
+        let only_server = ReleaseId(2);
+        a_cluster_with("0.3.0")
+            .and([released(only_server, "0.3.0", release::SERVER_COMPONENT), created(1, settings())])
+            .when(ADMINISTRATOR, device_group::Command::Upgrade { group: GROUP, release: only_server, test_device: None }.into())
+            .refused("release_not_for_devices")
+            .because(Rejection::ReleaseNotForDevices { version: version("0.3.0"), obstacle: ReleaseObstacle::NoApps });
+    }
+
     fn first_wave_has_a_single_device() {
         an_upgrade().when(NODE, check_in(1, "0.1.0")).then([offered(1)]);
         an_upgrade().and([offered(1)]).when(NODE, check_in(2, "0.1.0")).then([]);

@@ -96,6 +96,12 @@ fn only_a_backup_after_the_repair_of_the_index_ends_the_alert() {
 }
 
 #[test]
+fn repository_is_unsound_from_its_damage_until_it_has_healed() {
+    let is_unsound = |fleet: Fleet| fleet.archive(ARCHIVE).is_unsound();
+    assert_eq!([three_snapshots(), damaged(), with_lost_pack()].map(is_unsound), [false, true, true]);
+}
+
+#[test]
 fn loss_of_a_foreign_file_needs_nothing_from_the_device() {
     let mut fleet = damaged();
     fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, ACCEPT_LOSS));

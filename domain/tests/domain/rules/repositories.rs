@@ -3,7 +3,7 @@
 use bursar_domain::{
     Actor, ArchiveId, Cursor, DeviceGroupId, DeviceId, Epoch, Level, MoveId, Rejection, Revision, ServerId, StorePointId,
     Timestamp,
-    alert::{Reason, Severity},
+    alert::{Kind, Reason, Severity},
     archive::{self, CopyId, DAY_MS, Damage, Policy, Report, Status},
     archive_move::{self, Progress, Stage},
     cluster, destination, device, device_group, invariants,
@@ -67,6 +67,58 @@ fn seventh_level_raises_the_limit_of_objects() {
     assert!(!is_full(&fleet));
     fleet.report(home.server, size(5_000_000));
     assert!(is_full(&fleet));
+}
+
+fn quota_alert(fleet: &Fleet) -> Option<Reason> {
+    fleet.state().alerts().iter().find(|alert| alert.is_firing() && alert.kind == Kind::ArchiveQuota).map(|alert| alert.reason)
+}
+
+fn with_quota(bytes: u64) -> Fleet {
+    let mut fleet = a_repository();
+    fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, Command::SetQuota { quota: Some(Quota::Bytes(bytes)) }));
+    fleet
+}
+
+#[test]
+fn quota_warns_from_four_fifths_on() {
+    let mut fleet = with_quota(1_000);
+    for (bytes, expected) in [(799, None), (800, Some(Reason::QuotaNear)), (1_000, Some(Reason::ArchiveFull)), (0, None)] {
+        fleet.report_usage(ARCHIVE, Usage { bytes, ..Usage::EMPTY });
+        assert_eq!(quota_alert(&fleet), expected, "{bytes}");
+    }
+}
+
+#[test]
+fn refused_backup_counts_until_a_prune_or_a_backup() {
+    let usage = Usage { bytes: 500, ..Usage::EMPTY };
+    let after_a_prune = Usage { bytes: 499, ..usage };
+    let after_a_backup = Usage { last_snapshot: Some(Timestamp(1)), ..usage };
+    for (later, expected) in [(usage, Some(Reason::ArchiveFull)), (after_a_prune, None), (after_a_backup, None)] {
+        let mut fleet = with_quota(1_000);
+        fleet.report_usage(ARCHIVE, Usage { needed_quota: Some(1_001), ..usage });
+
+        fleet.report_usage(ARCHIVE, later);
+
+        assert_eq!(quota_alert(&fleet), expected, "{later:?}");
+    }
+}
+
+#[test]
+fn hourly_deletions_share_a_batch_for_each_day() {
+    let mut fleet = a_repository();
+    for _ in 0..72 {
+        fleet.wait_ms(DAY_MS / 24);
+        let now = fleet.now;
+        delete(&mut fleet, now, false);
+    }
+    let trash = &fleet.repository(ARCHIVE).trash;
+    assert!((3..=4).contains(&trash.batches.len()), "{trash:?}");
+}
+
+#[test]
+fn audit_that_was_not_ordered_records_nothing() {
+    let fleet = a_repository();
+    when_reported(&fleet, ServerId(1), [Report::Audited { copy: fleet.archive(ARCHIVE).home.copy }]).then([]);
 }
 
 #[test]

@@ -4,6 +4,7 @@ use bursar_domain::{
     ArchiveId, DestinationId, Level, Rejection, ServerId, StorePointId, Timestamp,
     alert::Kind,
     archive::{self, DAY_MS, Policy, Report, Status},
+    archive_move::Stage,
     cluster, destination, device, invariants,
     mirror::Target,
     repository::{
@@ -367,6 +368,26 @@ fn cold_storage_lasts_as_long_as_the_points() {
 
     assert_eq!([ARCHIVE, MIRROR].map(|id| vault.fleet.archive(id).status), [Status::Deleting; 2]);
     assert_eq!([MAIN, Fleet::OFFSITE].map(|id| vault.alert(Kind::EarlyDeletion, id)), [None; 2]);
+}
+
+#[test]
+fn lock_keeps_an_expired_archive_while_a_leftover_may_have_points() {
+    for is_locked in [false, true] {
+        let mut fleet = Fleet::new(1, 2);
+        fleet.add_repository(StorePointId(1));
+        fleet.run(ADMINISTRATOR, no_cold_storage(MAIN));
+        fleet.run(ADMINISTRATOR, lock(MAIN, is_locked));
+        let id = fleet.start_move(ARCHIVE, StorePointId(2));
+        fleet.advance_move(id, Stage::Switched);
+        fleet.run(ADMINISTRATOR, device::Command::Deactivate { device: fleet.archive(ARCHIVE).device });
+        fleet.wait_ms(31 * DAY_MS);
+
+        for _ in 0..2 {
+            fleet.run(Fleet::LEADER, archive::Command::Advance { archives: vec![ARCHIVE] });
+        }
+
+        assert_eq!(fleet.archive(ARCHIVE).status.is_stored(), is_locked);
+    }
 }
 
 #[test]

@@ -511,6 +511,12 @@ rules! {
         assert_eq!(upgrade::missed_upgrade(&state, FIRST).map(|missed| missed.id), Some(UPGRADE));
     }
 
+    fn server_that_supports_the_level_is_not_left_behind() {
+        let finalized = installed().and([reached(Phase::Finalized), resolved([1])]).at_level(Level::SIXTH);
+        let state = finalized.and([server_announced("0.1.0", Level::SIXTH), raised([version_conflict(2, FIRST, "0.1.0")])]).into_state();
+        assert!(upgrade::missed_upgrade(&state, FIRST).is_none());
+    }
+
     /// It gets no events, so it would never create the archive.
     fn server_that_is_left_behind_takes_no_archives() {
         let given = installed_without_the_server().and([created(1, 1), reported(1, 1, store_point::Report::Online)]);

@@ -274,6 +274,20 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn unreported_run_ends_with_the_deletion_of_its_lock() {
+        let mut runs = Runs::default();
+        assert_eq!(refused(runs.check_write(UNLOCKED, INDEX)), Some((Code::AccessDenied, None)));
+        runs.listed(ObjectKind::Locks, UNLOCKED);
+        assert_eq!(refused(runs.check_write(UNLOCKED, lock(1))), Some((Code::ServerBusy, None)));
+
+        runs.lock_deleted(UNLOCKED, lock(1).id, false);
+        assert_eq!(refused(runs.check_write(UNLOCKED, lock(1))), Some((Code::ServerBusy, None)), "that was its own");
+
+        runs.lock_deleted(UNLOCKED, lock(8).id, false);
+        assert_eq!(refused(runs.check_write(UNLOCKED, lock(1))), None);
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn only_the_locks_of_earlier_runs_end_the_suspension() {
         let mut runs = Runs::default();
         let two_runs = Fence { earlier_locks: &[lock(8).id, lock(9).id], ..SUSPENDED };

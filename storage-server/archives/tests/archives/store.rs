@@ -148,6 +148,20 @@ async fn scrub_finds_damaged_contents_headers_and_lengths() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn scrub_reports_no_damage_of_a_file_that_was_replaced_meanwhile() {
+    let server = Server::start().await;
+    server.put("large", 4 * MIB).await.unwrap();
+    server.disk.damage(&file("large"), 4 * MIB);
+    let mut scrub = Box::pin(server.disk.store.scrub(HOME.copy, Some(MIB as u64)));
+    assert!(timeout(Duration::from_secs(1), &mut scrub).await.is_err());
+
+    server.delete("large").await.unwrap();
+    server.put("large", 10).await.unwrap();
+
+    assert_eq!(scrub.await.unwrap(), None);
+}
+
+#[tokio::test(start_paused = true)]
 async fn scrub_keeps_its_rate() {
     let server = Server::start().await;
     server.put("a", 100_000).await.unwrap();

@@ -81,6 +81,17 @@ rules! {
         assert_obstacle(&fleet, ARCHIVE, Obstacle::NoSuccessor);
     }
 
+    /// Like a mirror that has taken over, it has no reasons for its placement.
+    fn adopted_copy_in_the_target_is_no_successor() {
+        let mut fleet = two_sites();
+        fleet.add_archive(SOURCE, 100);
+        let copy = archive::CopyId { guid: bursar_domain::ArchiveGuid([9; 16]), ..fleet.archive(ARCHIVE).home.copy };
+        fleet.survey(REMOTE[0], [(copy, Fleet::contents("1"))]);
+        fleet.run(ADMINISTRATOR, Fleet::adoption(REMOTE[0], copy));
+        assert_eq!(fleet.archive(ArchiveId(2)).device, DEVICE);
+        assert_obstacle(&fleet, ARCHIVE, Obstacle::NoSuccessor);
+    }
+
     fn failback_ends_only_with_the_report_for_its_seal() {
         let mut fleet = a_returned_repository();
         assert!(is_alerted(&fleet));

@@ -139,6 +139,24 @@ async fn conversion_and_pass_survive_a_kill_at_each_step() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn record_is_synced_when_no_audit_could_derive_it() {
+    let sites = with_journals(&["deleted"]).await;
+    let home = &sites.source;
+    let syncs = || home.disk.faults.synced_files().iter().filter(|file| *file == "journal.objects").count();
+    home.delete("deleted").await.unwrap();
+    let before = syncs();
+
+    home.put("new", 10).await.unwrap();
+    assert_eq!(syncs(), before);
+
+    sites.sync().await;
+    assert_eq!(syncs(), before + 1, "the mirror relies on the head");
+
+    home.put("deleted", 10).await.unwrap();
+    assert_eq!(syncs(), before + 2, "an audit would remove its file");
+}
+
+#[tokio::test(start_paused = true)]
 async fn older_disk_brings_no_deleted_object_back() {
     let mut sites = with_journals(&["deleted", "kept", "replaced"]).await;
     let older = sites.source.disk.snapshot();

@@ -7,6 +7,7 @@ mod journals;
 mod large;
 mod losses;
 mod released;
+mod reports;
 mod restore_points;
 mod two_formats;
 mod work;

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use bursar_archives::export_checked;
 use bursar_domain::{
     archive::DAY_MS,
-    repository::{ExpiryRules, RestorePolicy},
+    repository::{Correction, ExpiryRules, RestorePolicy},
 };
 
 use bursar_net::{DiskVolumes, Volumes};
@@ -78,6 +78,37 @@ async fn weeks_pass_while_the_times_of_changes_stand_still() {
     }
 
     assert_eq!(points_of(&source, &expire(&source, HOME, RestorePolicy::INITIAL).await).await.len(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn bytes_of_a_point_do_not_count_as_trash() {
+    let sites = with_journals().await;
+    deleted_backup(&sites).await;
+    delete(&sites.source, put(&sites.source, Data, "in-the-trash", 7).await).await;
+
+    let today = expire(&sites.source, HOME, RestorePolicy::INITIAL).await;
+
+    assert_eq!(sites.source.disk.store.restore_points(&today).await.unwrap().bytes, 300);
+    assert_eq!(sites.source.disk.store.usage(&today).await.unwrap().trash_bytes, 7);
+}
+
+#[tokio::test(start_paused = true)]
+async fn mirror_follows_the_correction_of_a_point() {
+    let sites = with_journals().await;
+    let source = &sites.source;
+    source.clock.set_ahead_ms(20 * DAY_MS);
+    put(source, Snapshots, "from-the-future", 100).await;
+    let reported = source.clock.now();
+    source.clock.set_ahead_ms(0);
+    mirror(&sites).await;
+    let correction = Some(Correction { reported, at: source.clock.now(), requested: generation(7) });
+    carry_out(source, Terms { correction, ..terms(HOME, Access::Backup) }).await;
+
+    mirror(&sites).await;
+
+    let of_source = points_of(source, &expire(source, HOME, RestorePolicy::INITIAL).await).await;
+    assert!(matches!(of_source[..], [at] if at < reported));
+    assert_eq!(points_of(&sites.mirror, &expire(&sites.mirror, MIRROR, RestorePolicy::INITIAL).await).await, of_source);
 }
 
 #[tokio::test(start_paused = true)]

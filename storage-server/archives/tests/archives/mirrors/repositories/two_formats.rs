@@ -4,7 +4,7 @@ use bursar_archives::{Pair, Source, merge, read_back};
 use bursar_protocol::MergeTerms;
 
 use super::{
-    journals::{listed, mirror, with_journals},
+    journals::{convert, listed, mirror, with_journals},
     *,
 };
 
@@ -52,6 +52,39 @@ async fn repository_renames_objects_that_look_like_its_own() {
         }
         assert_eq!(listed(&repository).await, [pack]);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn repository_without_a_journal_stays_one_in_a_merge() {
+    for own_packs in 0..2 {
+        let home = repositories().await.source;
+        for _ in 0..own_packs {
+            put(&home, Data, "own", 10).await;
+        }
+        let leftover = home.start_other(ROUTE.to).await;
+        leftover.disk.store.create(leftover.home()).await.unwrap();
+        leftover.terms.store(Terms { fence: generation(11), ..terms(ROUTE.to, Access::Backup) }).await.unwrap();
+        convert(&leftover).await;
+        let index = put(&leftover, Index, "index", 10).await;
+
+        merge_twice(INTO_REPOSITORY, &leftover, &home).await;
+
+        assert_eq!(listed(&home).await[own_packs..], [index]);
+        assert_eq!(objects(&home).len(), own_packs + 1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn put_with_a_ticket_leaves_a_repository_its_trash() {
+    let mut home = with_journals().await.source;
+    delete(&home, put(&home, Data, "deleted", 10).await).await;
+    home.allow_journals();
+    home.restart();
+
+    assert_eq!(code(home.put("notes", 10).await), Code::AccessDenied);
+
+    assert_eq!(listed(&home).await, []);
+    assert_eq!(home.disk.store.usage(&terms(HOME, Access::Backup)).await.unwrap().trash_bytes, 10);
 }
 
 #[tokio::test(start_paused = true)]
