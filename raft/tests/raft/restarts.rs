@@ -45,12 +45,16 @@ async fn node_with_a_damaged_log_takes_no_entries_while_a_voter_is_silent() {
     cluster.create_site(&damaged.node, "Bern").await.unwrap();
     let disk = damaged.stop().await;
     disk.log.damage_last_write();
-    stop_all(nodes).await;
+    let silent = nodes.remove(0);
+    let silent_id = silent.node.id().0;
+    let silent_disk = silent.stop().await;
 
     let damaged = cluster.start(id, disk).await;
 
     assert!(cluster.create_site(&leader.node, "Chur").await.is_err());
-    stop_all([leader, damaged]).await;
+    let returned = cluster.start(silent_id, silent_disk).await;
+    cluster.create_site(&damaged.node, "Genf").await.unwrap();
+    stop_all([leader, damaged, returned]).await;
 }
 
 #[tokio::test(start_paused = true)]

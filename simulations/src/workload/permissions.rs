@@ -44,7 +44,7 @@ pub(super) struct Token {
     id: u64,
     secret: Secret,
     client: Client,
-    /// That of a service.
+    /// `None` for the token of a user.
     role: Option<u64>,
 }
 

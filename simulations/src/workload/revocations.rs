@@ -82,7 +82,7 @@ impl Worker {
         let response = self.clients.client_with(Some(secret.clone())).get(path, &ReadQuery::default()).await;
         let is_kept = self.shared.revocations().secrets.iter().any(|revoked| revoked.at == *at);
         if response.is_ok() && is_kept {
-            self.shared.report(NAME, format_args!("a token or a session still reads {path}, although that has ended at {at}"));
+            self.shared.report(NAME, format_args!("a token or a session still reads {path}, although its access ended at {at}"));
         }
         self.outcome_of(response)
     }

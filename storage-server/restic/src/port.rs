@@ -99,7 +99,7 @@ struct Client {
     remote: SocketAddr,
     activity: Activity,
     connected_at: Instant,
-    /// The last credential that was no garbage, so that it is verified once.
+    /// The last authenticated credential, so that it is verified once.
     authenticated: Mutex<Option<(RepositoryName, RepositorySecret)>>,
     /// For that credential. A proxy can send the requests of many devices on one connection.
     is_visit_recorded: AtomicBool,

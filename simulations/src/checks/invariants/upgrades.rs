@@ -178,8 +178,11 @@ impl UnfinishedUpgrade {
 /// A trial can fail after the finalization. If the former version supports the feature level, the server only has an alert.
 fn missed_version(state: &State, server: &Server) -> Option<Version> {
     let running = upgrade::version_of(state, Machine::Server(server.id));
-    let is_newer = |last: &&Upgrade| last.phase == Phase::Finalized && running.is_some_and(|running| running < last.to);
-    let last = || state.upgrades().iter().next_back().map(|last| &**last).filter(is_newer);
+    let has_returned = |last: &&Upgrade| {
+        let has_switched = last.machines.iter().any(|it| it.machine == Machine::Server(server.id) && it.step == Step::Done);
+        last.phase == Phase::Finalized && has_switched && running.is_some_and(|running| running < last.to)
+    };
+    let last = || state.upgrades().iter().next_back().map(|last| &**last).filter(has_returned);
     upgrade::missed_upgrade(state, server.id).or_else(last).map(|missed| missed.target().clone())
 }
 

@@ -202,8 +202,8 @@ impl Fleet {
         Ok(())
     }
 
-    /// Waits until the leader has applied a write that the node has in its log alone. The node must have been there for that write, so
-    /// it first catches up.
+    /// Waits until the leader has applied a write that the node has logged but not applied. The node first catches up, because it may
+    /// lack earlier writes.
     async fn until_commit_is_unknown_to(&self, node: &AuthorityNode) {
         let revision = |node: &AuthorityNode| Some(node.running()?.1.latest().revision());
         let is_behind = || self.leader().and_then(revision) > revision(node);

@@ -14,8 +14,11 @@ const DELIVERED_WITHIN: Duration = Duration::from_secs(300);
 impl Production {
     /// Waits until only those alerts fire that need a person.
     pub(super) async fn wait_for_alerts(&self, simulation: &Simulation) -> Result<(), InvariantViolation> {
-        let operator = self.special_worker(simulation, REPOSITORY_OPERATOR);
-        self.checking(simulation, async { operator.lock().await.revoke_credentials_of_lost_servers().await }).await?;
+        let has_removed_server = self.invariants().journals.state().servers().iter().any(|server| !server.is_present());
+        if has_removed_server {
+            let operator = self.special_worker(simulation, REPOSITORY_OPERATOR);
+            self.checking(simulation, async { operator.lock().await.revoke_credentials_of_lost_servers().await }).await?;
+        }
         self.wait_until_holds(simulation, FINISHED_WITHIN, || self.invariants().check_ended_alerts(&simulation.plan)).await
     }
 

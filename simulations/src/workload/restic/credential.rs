@@ -21,7 +21,7 @@ use crate::workload::OFFSITE;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Credential {
-    id: u32,
+    pub(super) id: u32,
     destination: u64,
     path: String,
     authorization: String,

@@ -127,11 +127,13 @@ impl Worker {
     /// A credential that no client has used still names one server, as after a lost response. If that is removed, its alert needs a
     /// person.
     pub(crate) async fn revoke_credentials_of_lost_servers(&mut self) {
-        let archives = Vec::from_iter(self.shared.backups().repositories.iter().map(|repository| repository.archive.0));
-        for archive in archives {
+        let count = self.shared.backups().repositories.len();
+        for number in 0..count {
+            let archive = self.shared.backups().repositories[number].archive.0;
+            let in_use = self.shared.backups().repositories[number].credential.as_ref().map(|credential| credential.id);
             let Ok(known) = self.credentials_of(archive).await else { continue };
             for status in known.items {
-                if status.last_used_at.is_none() && status.locked_out.as_deref() == Some("address_lost") {
+                if Some(status.credential.id) != in_use && status.locked_out.as_deref() == Some("address_lost") {
                     self.delete(&format!("archives/{archive}/credentials/{}", status.credential.id)).await;
                 }
             }

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use bursar_domain::RepositoryName;
 use bursar_macros::boxed;
-use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, RepositoryOperation, RepositoryRequest, RepositorySecret};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, RepositoryRequest, RepositorySecret};
 use tokio::{sync::Semaphore, time::timeout};
 
-use super::{NoChunks, Repositories};
+use super::Repositories;
 
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(10);
-/// Anyone can cause one, so they must leave room for the searches of other requests.
+/// Unauthenticated clients can start confirmations, so these must leave room for the searches of other requests.
 const CONFIRMATIONS_MAX: usize = 2;
 
 pub(super) struct Confirmations(Semaphore);
@@ -28,19 +28,21 @@ impl Repositories {
     /// Refuses a secret that the authority has not issued. Call it before [`execute`](Self::execute), which can wait for minutes.
     #[boxed]
     pub async fn authenticate(&self, request: &RepositoryRequest) -> Result<(), ArchiveRefusal> {
-        let unsigned = match self.check_signature(request.repository, &request.secret) {
-            Err(refusal) if refusal.code == Code::TicketInvalid && request.secret.is_complete() => refusal,
+        match self.check_signature(request.repository, &request.secret) {
+            Err(refusal) if refusal.code == Code::TicketInvalid && request.secret.is_complete() => {}
             checked => return checked,
-        };
+        }
         let ask_home = async {
             let _permit = self.0.confirmations.0.acquire().await;
-            let check = RepositoryRequest { operation: RepositoryOperation::Check, ..request.clone() };
-            self.execute(&check, &mut NoChunks).await.map(drop).map_err(|refusal| refusal.code)
+            self.ask_home(request).await
         };
         // The client is still unknown, so it gets no details of the home.
         match timeout(CONFIRMATION_TIMEOUT, ask_home).await {
             Ok(Ok(()) | Err(Code::AccessDenied)) => Ok(()),
-            Ok(Err(Code::TicketInvalid)) => Err(unsigned),
+            Ok(Err(Code::TicketInvalid)) => {
+                Err(Code::TicketInvalid
+                    .because("the credential belongs to another repository or destination, or is not in force"))
+            }
             Ok(Err(_)) | Err(_) => {
                 Err(Code::ServerBusy.because("the server cannot verify the credential, and the home does not respond"))
             }

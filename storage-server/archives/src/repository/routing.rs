@@ -145,42 +145,69 @@ impl Repositories {
         if !routes.with(repository, is_due) {
             return Ok(());
         }
-        let ask_authority = async {
-            let _permit = routes.authority.acquire().await;
-            self.0.host.find_home(repository).await
-        };
-        let found = match timeout(AUTHORITY_TIMEOUT, ask_authority).await {
-            Ok(Ok(None)) => {
+        let found = match self.ask_authority(repository).await {
+            Ok(None) => {
                 let detail = "no repository has this URL. After a failback, use the URL and the credential from before the promotion. \
                               Otherwise the repository was deleted or is lost";
                 return Err(Code::TicketInvalid.because(detail));
             }
-            Ok(Ok(home)) => home,
-            _ if routes.with(repository, |route| take_turn(&mut route.peers_asked_at, PEER_SEARCH_INTERVAL)) => {
-                self.ask_servers(request, attempt).await
+            Ok(home) => home,
+            Err(_) if routes.with(repository, |route| take_turn(&mut route.peers_asked_at, PEER_SEARCH_INTERVAL)) => {
+                self.ask_servers(request, attempt).await.map(|answer| answer.home)
             }
-            _ => None,
+            Err(_) => None,
         };
         routes.with(repository, |route| route.server = found.or(route.server));
         Ok(())
     }
 
-    /// The server that accepts the request, or finally refuses it.
-    async fn ask_servers(&self, request: &RepositoryRequest, attempt: usize) -> Option<ServerId> {
-        let _permit = self.0.routes.peer_searches.try_acquire().ok()?;
-        let check = &RepositoryRequest { operation: RepositoryOperation::Check, ..request.clone() };
-        let ask = |server| async move {
-            let response = timeout(PEER_TIMEOUT, self.attempt(server, attempt, check, &mut NoChunks)).await.ok()?;
-            response.map_or_else(|refusal| !is_temporary(refusal.code), |_| true).then_some(server)
+    /// Whether the home accepts the credential of a request. Unlike [`execute`](Self::execute), it searches only once, and stores no
+    /// route: the client may be a stranger.
+    pub(super) async fn ask_home(&self, request: &RepositoryRequest) -> Result<(), Code> {
+        let known = lock(&self.0.routes.known).get(&request.repository).and_then(|route| route.server);
+        if let Some(answer) = self.ask_server(known.unwrap_or(self.0.server), request, 0).await {
+            return answer.outcome;
+        }
+        match self.ask_authority(request.repository).await {
+            Ok(None) => Err(Code::TicketInvalid),
+            // A server that reaches the authority has its keys, too.
+            Ok(Some(home)) => self.ask_server(home, request, 0).await.map_or(Err(Code::TicketInvalid), |answer| answer.outcome),
+            Err(_) => self.ask_servers(request, 0).await.map_or(Err(Code::ServerBusy), |answer| answer.outcome),
+        }
+    }
+
+    async fn ask_authority(&self, repository: RepositoryName) -> Result<Option<ServerId>, String> {
+        let query = async {
+            let _permit = self.0.routes.authority.acquire().await;
+            self.0.host.find_home(repository).await
         };
-        let servers: Vec<_> = [self.0.server].into_iter().chain(self.0.host.peers()).map(ask).collect();
-        let mut responses = stream::iter(servers).buffer_unordered(ASKED_PEERS_MAX);
+        timeout(AUTHORITY_TIMEOUT, query).await.map_err(|elapsed| elapsed.to_string())?
+    }
+
+    async fn ask_servers(&self, request: &RepositoryRequest, attempt: usize) -> Option<Answer> {
+        let _permit = self.0.routes.peer_searches.try_acquire().ok()?;
+        let servers = [self.0.server].into_iter().chain(self.0.host.peers());
+        let questions = Vec::from_iter(servers.map(|server| self.ask_server(server, request, attempt)));
+        let mut answers = stream::iter(questions).buffer_unordered(ASKED_PEERS_MAX);
         loop {
-            if let Some(home) = responses.next().await? {
-                return Some(home);
+            if let Some(answer) = answers.next().await? {
+                return Some(answer);
             }
         }
     }
+
+    /// `None` unless the server accepts the credential of the request, or finally refuses it.
+    async fn ask_server(&self, server: ServerId, request: &RepositoryRequest, attempt: usize) -> Option<Answer> {
+        let check = RepositoryRequest { operation: RepositoryOperation::Check, ..request.clone() };
+        let response = timeout(PEER_TIMEOUT, self.attempt(server, attempt, &check, &mut NoChunks)).await.ok()?;
+        let outcome = response.map(drop).map_err(|refusal| refusal.code);
+        (!outcome.is_err_and(is_temporary)).then_some(Answer { home: server, outcome })
+    }
+}
+
+struct Answer {
+    home: ServerId,
+    outcome: Result<(), Code>,
 }
 
 /// The data of a deletion: the time since it has reached this server.

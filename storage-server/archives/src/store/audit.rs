@@ -59,13 +59,13 @@ impl LockedCopy<'_> {
     }
 
     /// Call it before choosing what to delete. A failed removal leaves a file without an entry, which a later audit would bring back.
-    pub(crate) fn add_withheld_files(&mut self) -> io::Result<()> {
-        if self.writer.has_withheld_files {
+    pub(crate) fn add_withheld_files(&mut self, is_concerned: impl Fn(&Stored) -> bool) -> io::Result<()> {
+        if self.writer.withheld_files.iter().any(&is_concerned) {
             sync_copy(&*self.folder)?;
             self.audit()?;
         }
-        if self.writer.has_withheld_files {
-            return Err(io::Error::other("the directory of the copy cannot be synced"));
+        if self.writer.withheld_files.iter().any(&is_concerned) {
+            return Err(io::Error::other("the directory of the copy, or one of its subdirectories, cannot be synced"));
         }
         Ok(())
     }
@@ -148,7 +148,9 @@ impl LockedCopy<'_> {
         }
         self.writer.tails = saved.tails;
         self.writer.has_unsaved_findings = !saved.is_complete && !changes.is_empty();
-        self.writer.has_withheld_files = !may_record && state.has_journal();
+        let found =
+            changes.iter().filter(|change| !may_record && !matches!(change, Change::Delete(_))).filter_map(Change::object);
+        self.writer.withheld_files = found.filter(|name| state.get(name).is_none()).filter_map(Stored::parse).collect();
         self.writer.unaudited_changes = 0;
 
         damaged.extend(unknown.into_iter().filter(|name| state.get(name).is_some_and(|entry| entry.hash.is_none())));

@@ -18,7 +18,7 @@ use crate::{
     layout::{incoming_name, is_full, sync_copy},
     object::is_damage,
     record_file::{Contents, RecordCheck, RecordFile, Tail, compaction_threshold, text_of_changes},
-    state::{Change, Entry, Fact, Format, Position, State},
+    state::{Change, Entry, Fact, Format, Position, State, Stored},
 };
 
 /// An inventory file that has fallen behind is rewritten after one change for this many objects.
@@ -36,8 +36,8 @@ pub(super) struct Writer {
     has_unsynced_batches: bool,
     /// Whether the state has findings of an audit that neither file has taken.
     pub(super) has_unsaved_findings: bool,
-    /// Whether the state lacks files that an audit has found, because their names could not be synced.
-    pub(super) has_withheld_files: bool,
+    /// The files that an audit has found, but left out of the state, because their names could not be synced.
+    pub(super) withheld_files: Vec<Stored>,
     /// Deletions for which neither disk had room.
     pub(super) unrecorded_deletions: BTreeSet<ObjectName>,
     /// What explains those deletions to other copies.

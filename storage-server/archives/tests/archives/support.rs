@@ -154,6 +154,8 @@ pub struct Projection {
     pub route: Mutex<Option<Route>>,
     pub pair: Mutex<Option<Pair>>,
     pub mirror_rate: Mutex<Option<u64>>,
+    /// Set while the server is cut off from the authority.
+    pub reachable_peers: Mutex<Option<Vec<ServerId>>>,
     allows_journals: AtomicBool,
     home: Location,
     dialer: Dialer,
@@ -182,7 +184,6 @@ impl Host for Projection {
     }
 }
 
-/// The server is alone in its destination.
 #[async_trait]
 impl RepositoryHost for Projection {
     fn membership(&self) -> Option<(DestinationId, Epoch)> {
@@ -190,7 +191,7 @@ impl RepositoryHost for Projection {
     }
 
     fn peers(&self) -> Vec<ServerId> {
-        Vec::new()
+        self.reachable_peers.lock().unwrap().clone().unwrap_or_default()
     }
 
     fn transfer_port(&self, peer: ServerId, _attempt: usize) -> Option<(Dialer, Address)> {
@@ -198,6 +199,9 @@ impl RepositoryHost for Projection {
     }
 
     async fn find_home(&self, _repository: RepositoryName) -> Result<Option<ServerId>, String> {
+        if self.reachable_peers.lock().unwrap().is_some() {
+            std::future::pending().await
+        }
         Ok(Some(self.home.server))
     }
 }
@@ -268,6 +272,7 @@ impl Server {
             route: Mutex::default(),
             pair: Mutex::default(),
             mirror_rate: Mutex::default(),
+            reachable_peers: Mutex::default(),
             allows_journals: AtomicBool::new(false),
             home,
             dialer: ca.dialer(Arc::clone(&network), &credentials, ca.local_node(me, [1; 16])),

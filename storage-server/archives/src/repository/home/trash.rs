@@ -25,7 +25,7 @@ impl ArchiveStore {
         let copy = terms.home.copy;
         let terms = Arc::new(terms.clone());
         let find_locks = |copy: &mut LockedCopy<'_>| {
-            copy.add_withheld_files()?;
+            copy.add_withheld_files(|file| file.is_lock())?;
             Ok(copy.catalogue().of_kind(ObjectKind::Locks).map(Object::name).collect())
         };
         let locks = self.in_copy(copy, find_locks).await?;

@@ -230,7 +230,7 @@ impl Gate {
         age: Duration,
         begun: Instant,
     ) -> Result<(), StoreError> {
-        copy.add_withheld_files()?;
+        copy.add_withheld_files(|file| file.key == key)?;
         let visible = self.deletable(copy, pass, key)?;
         if key.kind == ObjectKind::Locks {
             self.note_lock_deletion(copy, pass, key, !visible.is_empty());

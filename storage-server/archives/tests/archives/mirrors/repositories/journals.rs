@@ -246,6 +246,24 @@ async fn lost_records_are_damage_until_the_mirror_replaces_them() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn lost_records_stay_damage_if_both_copies_have_lost_them() {
+    let mut sites = with_journals().await;
+    delete(&sites.source, put(&sites.source, Index, "deleted", 10).await).await;
+    mirror(&sites).await;
+    for server in [&mut sites.source, &mut sites.mirror] {
+        server.disk.damage(&journal(server), 40);
+        lose_duplicate_inventories(server);
+    }
+    put(&sites.source, Data, "later", 10).await;
+
+    mirror(&sites).await;
+
+    for server in [&sites.source, &sites.mirror] {
+        assert_eq!(server.damage().await, damaged(1, "journal"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn deletions_after_one_in_the_future_do_not_expire_together() {
     let source = with_journals().await.source;
     let ahead = Terms { last_deletion: source.clock.now().plus_ms(1_000_000), ..terms(HOME, Access::Backup) };

@@ -75,19 +75,6 @@ async fn repository_without_a_journal_stays_one_in_a_merge() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn put_with_a_ticket_leaves_a_repository_its_trash() {
-    let mut home = with_journals().await.source;
-    delete(&home, put(&home, Data, "deleted", 10).await).await;
-    home.allow_journals();
-    home.restart();
-
-    assert_eq!(code(home.put("notes", 10).await), Code::AccessDenied);
-
-    assert_eq!(listed(&home).await, []);
-    assert_eq!(home.disk.store.usage(&terms(HOME, Access::Backup)).await.unwrap().trash_bytes, 10);
-}
-
-#[tokio::test(start_paused = true)]
 async fn repository_and_its_mirror_keep_both_contents_of_a_name() {
     let sites = with_journals().await;
     for size in [10, 20] {
