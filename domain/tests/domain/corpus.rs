@@ -117,6 +117,16 @@ fn journals_lead_to_the_recorded_state() {
     }
 }
 
+/// Unlike random histories, the journals have every kind of event.
+#[test]
+fn journals_build_the_expected_projections() {
+    for [_, journal, _] in HISTORIES {
+        let bytes = read(journal);
+        let records = split_items(&bytes).into_iter().map(|item| Sealed::open(item.to_vec()).expect("valid record"));
+        crate::properties::assert_projections_follow(&Vec::from_iter(records), &replay(journal));
+    }
+}
+
 #[test]
 fn all_event_kinds_are_listed() {
     let listed: BTreeSet<_> = Event::kinds().collect();

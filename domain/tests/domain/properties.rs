@@ -16,6 +16,28 @@ use proptest::prelude::*;
 /// The maximum number of proposals in a history.
 const LENGTH_MAX: usize = 250;
 
+/// A server that reads only the records of its audience always has the projection that the authority expects: before it is added,
+/// while it exists, and after its removal.
+pub fn assert_projections_follow(journal: &[Sealed], last: &State) {
+    let mut state = State::default();
+    let mut known: BTreeMap<ServerId, Option<Projection>> = BTreeMap::new();
+    for sealed in journal {
+        evolve(&mut state, sealed);
+        for server in last.servers().iter() {
+            let known = known.entry(server.id).or_default();
+            if sealed.record.audience.includes(Reader::Server { server: server.id, destination: server.destination }) {
+                *known = Projection::after(known.take(), server.id, &sealed.record.event);
+            }
+            // All records of a decision take effect atomically.
+            if sealed.record.decision.last() == sealed.record.revision {
+                let expected = Projection::of(&state, server.id);
+                assert_eq!(*known, expected, "after {}", sealed.record);
+                assert_eq!(known.as_ref().map(Projection::digest), expected.as_ref().map(Projection::digest));
+            }
+        }
+    }
+}
+
 fn config() -> ProptestConfig {
     ProptestConfig { cases: scaled(6, 48), failure_persistence: None, ..ProptestConfig::default() }
 }
@@ -175,30 +197,10 @@ proptest! {
         prop_assert_eq!(ledger.state.head(), previous);
     }
 
-    /// A server that reads only the records of its audience always has the projection that the authority expects: before it is
-    /// added, while it exists, and after its removal.
     #[test]
     fn server_events_build_the_expected_projection(seed: u64, length in 1..LENGTH_MAX) {
         let (whole, _) = random_history(seed, length);
-        let readers: Vec<_> = whole.state.servers().iter().map(|server| (server.id, server.destination)).collect();
-        let mut state = State::default();
-        let mut known: BTreeMap<ServerId, Option<Projection>> = BTreeMap::new();
-        for sealed in &whole.journal {
-            evolve(&mut state, sealed);
-            for (server, destination) in &readers {
-                let known = known.entry(*server).or_default();
-                let reader = Reader::Server { server: *server, destination: *destination };
-                if sealed.record.audience.includes(reader) {
-                    *known = Projection::after(known.take(), *server, &sealed.record.event);
-                }
-                // All records of a decision take effect atomically.
-                if sealed.record.decision.last() == sealed.record.revision {
-                    let expected = Projection::of(&state, *server);
-                    prop_assert_eq!(known.as_ref().map(Projection::digest), expected.as_ref().map(Projection::digest));
-                    prop_assert_eq!(&*known, &expected, "after {}", &sealed.record);
-                }
-            }
-        }
+        assert_projections_follow(&whole.journal, &whole.state);
     }
 
     /// Adding the timestamp does not change the submission, and both can be decoded.

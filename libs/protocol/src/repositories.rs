@@ -110,7 +110,8 @@ pub enum RepositoryOperation {
 
 /// The secret of a credential: random bytes, and the authority's signature. It has no `Display`.
 ///
-/// The signature lets any server tell garbage from a credential before it holds a request. Only the home knows whether the credential is still valid.
+/// The signature lets any server tell garbage from a credential before it holds a request. Only the home knows whether the
+/// credential is still valid.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct RepositorySecret(String);

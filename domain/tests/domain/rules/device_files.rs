@@ -463,6 +463,45 @@ fn client_without_locks_is_resumed_without_a_fence() {
 }
 
 #[test]
+fn run_without_a_lock_suspends_only_its_own_fenced_credential() {
+    let mut fleet = lost_home(0);
+    let second = add_credential(&mut fleet, FIRST);
+    rebuild(&mut fleet);
+    let unfenced = add_credential(&mut fleet, FIRST);
+    let copy = fleet.archive(FIRST).home.copy;
+
+    for credential in [second, unfenced] {
+        fleet.report(ServerId(2), Report::Client(ClientReport::RunWithoutLock { copy, credential }));
+    }
+
+    let restrictions = Vec::from_iter(fleet.repository(FIRST).credentials.iter().map(|it| it.restriction));
+    assert_eq!(restrictions, [Some(Restriction::NeedsLock), Some(Restriction::ClientWithoutLocks), None]);
+}
+
+#[test]
+fn rollback_that_the_lost_home_has_missed_is_left_to_its_successor() {
+    let mut fleet = lost_home(0);
+    let to = fleet.now;
+    fleet.run(ADMINISTRATOR, Fleet::on_repository(FIRST, repository::Command::RollBack { to }));
+    fleet.run(ADMINISTRATOR, Fleet::promotion(FIRST, Target::StorePoint(StorePointId(2))));
+
+    assert_eq!(fleet.repository(FIRST).rollback.map(|rollback| rollback.to), Some(to));
+}
+
+#[test]
+fn server_is_named_only_by_the_devices_with_its_address() {
+    let fleet = two_laptops();
+    let naming = addresses::naming_server(fleet.state(), fleet.state().servers().get(ServerId(2)).expect("a server"));
+    assert_eq!(Vec::from_iter(naming.iter().map(|archive| archive.id)), [SECOND]);
+}
+
+#[test]
+fn credential_for_a_mirror_needs_a_mirror() {
+    let fleet = two_laptops();
+    when(&fleet, ADMINISTRATOR, fleet.issuance(Holder::Mirror(FIRST), StorePointId(1), Access::Restore)).refused("not_found");
+}
+
+#[test]
 fn promotion_in_place_keeps_the_credential_of_the_mirror() {
     let mut fleet = lost_home(0);
     let mirror = fleet.mirror_of(FIRST);

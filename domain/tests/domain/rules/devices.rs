@@ -337,6 +337,16 @@ rules! {
         next_wave.when(NODE, report_failure(4)).then([failed(4), paused(Pause::Failures), alert_raised()]);
     }
 
+    /// The sample also has the test device.
+    fn failures_pause_a_wave_above_five_percent() {
+        let before_the_third_failure = |successes: u64| {
+            let successes = (5..5 + successes).flat_map(|device| [enrolled(device), offered(device), upgraded(device)]);
+            second_wave().and(successes).and([offered(2), failed(2), offered(3), failed(3), offered(4)])
+        };
+        before_the_third_failure(56).when(NODE, report_failure(4)).then([failed(4)]);
+        before_the_third_failure(55).when(NODE, report_failure(4)).then([failed(4), paused(Pause::Failures), alert_raised()]);
+    }
+
     fn retries_slow_down_and_count_as_one_failure() {
         let given = || second_wave().and([offered(2), failed(2), offered(2), failed(2)]);
         given().later(2 * HOUR_MS - 1).when(NODE, check_in(2, "0.1.0")).then([]);

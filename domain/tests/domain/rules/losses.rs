@@ -6,7 +6,7 @@ use bursar_domain::{
     alert_settings,
     archive::{DAY_MS, Damage, Report},
     channel::{self, Medium},
-    invariants,
+    device, invariants,
     mirror::Target,
     notification,
     repository::{self, ClientReport, Healing, JournalHead, Loss, Terms, Usage},
@@ -99,6 +99,13 @@ fn only_a_backup_after_the_repair_of_the_index_ends_the_alert() {
 fn repository_is_unsound_from_its_damage_until_it_has_healed() {
     let is_unsound = |fleet: Fleet| fleet.archive(ARCHIVE).is_unsound();
     assert_eq!([three_snapshots(), damaged(), with_lost_pack()].map(is_unsound), [false, true, true]);
+}
+
+#[test]
+fn deactivated_device_has_nothing_to_heal() {
+    let mut fleet = with_lost_pack();
+    fleet.run(ADMINISTRATOR, device::Command::Deactivate { device: fleet.archive(ARCHIVE).device });
+    assert_eq!(fleet.archive(ARCHIVE).healing(), None);
 }
 
 #[test]

@@ -180,3 +180,25 @@ impl Offer {
         self.state.history().expect("it was parsed with one")
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::{Entry, Position};
+
+    fn is_accepted(change: Change) -> bool {
+        let summary = line(&format!("offer {} false {} {}", Format::Objects.name(), Hash::ZERO, Hash::ZERO));
+        Offer::try_parse((change.line() + &summary).as_bytes()).is_some()
+    }
+
+    #[test]
+    fn offer_beyond_a_limit_is_refused() {
+        let put = |size| Change::Put("name".parse().expect("a valid name"), Entry { size, hash: Some(Hash::of(b"contents")) });
+        assert!(is_accepted(put(OBJECT_BYTES_MAX)));
+        assert!(!is_accepted(put(OBJECT_BYTES_MAX + 1)));
+
+        let head = |number| Head { position: Some(Position { run: 1, number, chain: 1 }), partial: None };
+        assert!(is_accepted(Change::History(Fact::Head(head(NUMBER_MAX)))));
+        assert!(!is_accepted(Change::History(Fact::Head(head(NUMBER_MAX + 1)))));
+    }
+}

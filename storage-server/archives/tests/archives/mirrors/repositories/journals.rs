@@ -264,6 +264,19 @@ async fn lost_records_stay_damage_if_both_copies_have_lost_them() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn mirror_fetches_no_object_that_has_left_its_own_trash() {
+    let sites = with_journals().await;
+    delete(&sites.source, put(&sites.source, Data, "expired", 10).await).await;
+    let trash_horizon = sites.source.clock.now();
+    delete(&sites.source, put(&sites.source, Data, "in-the-trash", 20).await).await;
+    sites.mirror.terms.store(Terms { trash_horizon, ..terms(MIRROR, Access::Restore) }).await.unwrap();
+
+    mirror(&sites).await;
+
+    assert_eq!(sites.mirror.disk.store.used_bytes(), 20);
+}
+
+#[tokio::test(start_paused = true)]
 async fn deletions_after_one_in_the_future_do_not_expire_together() {
     let source = with_journals().await.source;
     let ahead = Terms { last_deletion: source.clock.now().plus_ms(1_000_000), ..terms(HOME, Access::Backup) };

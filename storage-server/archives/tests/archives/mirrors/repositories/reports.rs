@@ -31,6 +31,32 @@ async fn usage_follows_a_backup_and_its_deletion() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn head_says_where_the_run_of_the_former_process_has_ended() {
+    let mut home = with_journals().await.source;
+    put(&home, Data, "first", 10).await;
+    let former = usage_of(&home).await.head.unwrap();
+    home.restart();
+
+    put(&home, Data, "second", 10).await;
+
+    let head = usage_of(&home).await.head.unwrap();
+    assert_eq!((head.earlier_number, head.number), (former.number, former.number + 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn trash_is_due_from_its_horizon_until_it_has_expired() {
+    let home = with_journals().await.source;
+    delete(&home, put(&home, Data, "pack", 10).await).await;
+    let due = Terms { trash_horizon: home.clock.now(), ..terms(HOME, Access::Backup) };
+    let store = &home.disk.store;
+
+    assert!(!store.has_expired_trash(&terms(HOME, Access::Backup)).await.unwrap());
+    assert!(store.has_expired_trash(&due).await.unwrap());
+    store.expire_trash(&due).await.unwrap();
+    assert!(!store.has_expired_trash(&due).await.unwrap());
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_a_change_that_the_mirror_needs_starts_a_pass() {
     for home in [repositories().await.source, with_journals().await.source] {
         let pack = put(&home, Data, "pack", 10).await;
