@@ -92,6 +92,9 @@ pub const INJECTED_BUGS: &[InjectedBug] = &[
     bug("archive-restic-large-pack-unreadable", "an acknowledged pack can be read"),
     bug("site-damaged-log-votes", "a node with a damaged end of its log elects no leader that lacks an acknowledged change"),
     bug("user-revoked-token-reads", "a revoked token is refused"),
+    bug("user-role-keeps-a-permission", "a permission that a role has lost allows no read"),
+    bug("archive-false-damage", "an intact object is not reported as damaged"),
+    bug("false-disk-alert", "an alert has a cause"),
 ];
 
 const fn bug(name: &'static str, breaks: &'static str) -> InjectedBug {

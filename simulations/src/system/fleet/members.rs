@@ -8,7 +8,7 @@ use bursar_wire::client::{Change, Client};
 use bursar_wire::cluster::{InviteMember, IssuedInvitation, Member, MemberIntent};
 use bursar_wire::invitation::Invitation;
 use bursar_wire::query::ReadQuery;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::authority_nodes::Initialisation;
 use super::servers::STOP_DELAY;
@@ -22,7 +22,6 @@ use crate::simulation::Simulation;
 const CATCH_UP_STEPS_MAX: u32 = 3;
 /// Some client writes within this time.
 const BARE_MAJORITY_FOR: Duration = Duration::from_secs(2);
-const COMMIT_POLL: Duration = Duration::from_millis(1);
 
 impl Fleet {
     /// Adds a node that is not a member, and returns when it has joined. Retries every step that fails.
@@ -175,7 +174,7 @@ impl Fleet {
             let others = self.other_voters(node);
             let (without_write, with_write) = others.split_at(others.len() / 2);
             disable_all(without_write);
-            let _unless_no_client_writes = timeout(BARE_MAJORITY_FOR, self.until_commit_is_unknown_to(node)).await;
+            sleep(BARE_MAJORITY_FOR).await;
             stop_and_damage().await;
             disable_all(with_write);
             enable_all(without_write);
@@ -200,21 +199,6 @@ impl Fleet {
         }
         lock(&node.lifecycle).has_damaged_log = false;
         Ok(())
-    }
-
-    /// Waits until the leader has applied a write that the node has logged but not applied. The node first catches up, because it may
-    /// lack earlier writes.
-    async fn until_commit_is_unknown_to(&self, node: &AuthorityNode) {
-        let revision = |node: &AuthorityNode| Some(node.running()?.1.latest().revision());
-        let is_behind = || self.leader().and_then(revision) > revision(node);
-        // A write that is under way may still have reached the stopped nodes.
-        sleep(STOP_DELAY).await;
-        while is_behind() {
-            sleep(COMMIT_POLL).await;
-        }
-        while !is_behind() {
-            sleep(COMMIT_POLL).await;
-        }
     }
 
     /// The voters that have joined, except for one. The leader is the last of them.
