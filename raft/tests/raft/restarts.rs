@@ -37,7 +37,7 @@ async fn node_with_a_damaged_log_adopts_the_newest_term() {
 
 /// The silent voter may lead a later term, in which the node has voted.
 #[tokio::test(start_paused = true)]
-async fn node_with_a_damaged_log_takes_no_entries_while_a_voter_is_silent() {
+async fn damaged_log_takes_no_entries_while_a_voter_is_silent() {
     let cluster = Cluster::new(|_| {});
     let (leader, mut nodes) = cluster.three_with_leader().await;
     let damaged = nodes.remove(0);

@@ -117,7 +117,7 @@ fn acknowledgement_does_not_cover_further_devices() {
 }
 
 #[test]
-fn acknowledgement_ends_with_a_further_device_but_not_with_a_return() {
+fn acknowledgement_ends_only_with_a_further_device() {
     let mut fleet = two_laptops();
     let third = fleet.add_repository(StorePointId(1));
     let roll_back = |fleet: &mut Fleet, archive| {
@@ -479,7 +479,7 @@ fn run_without_a_lock_suspends_only_its_own_fenced_credential() {
 }
 
 #[test]
-fn rollback_that_the_lost_home_has_missed_is_left_to_its_successor() {
+fn rebuilt_home_takes_over_a_pending_rollback() {
     let mut fleet = lost_home(0);
     let to = fleet.now;
     fleet.run(ADMINISTRATOR, Fleet::on_repository(FIRST, repository::Command::RollBack { to }));
