@@ -14,7 +14,7 @@ use serde_json::json;
 use crate::support::{
     Fleet,
     archives::{Objects, Vault, assert_restorable, connect, create_archive, fill, put, read},
-    disk::copy_folder,
+    disk::{copy_folder, delete_directory},
     stderr_of,
     storage::alerts,
     until,
@@ -59,7 +59,7 @@ impl Scene {
         let id = self.archive.home.store_point;
         let (server, directory) = (&mut self.vault.servers[id as usize - 1], &self.vault.directories[&id]);
         server.kill();
-        fs::remove_dir_all(directory).expect("the directory of the store point");
+        delete_directory(&directory);
         copy_folder(snapshot, directory);
         server.start();
     }
@@ -150,7 +150,7 @@ async fn vanished_objects_fail_the_verification_until_they_are_deleted() {
 #[tokio::test]
 async fn missing_directory_fails_the_verification_without_a_long_wait() {
     let scene = Scene::new(&[100]).await;
-    fs::remove_dir_all(scene.vault.directory_of(&scene.archive)).expect("the directory is removed");
+    delete_directory(&scene.vault.directory_of(&scene.archive));
     let verified = scene.vault.fleet.run_command(["archive", "verify", "laptop-1"]);
     let expected = format!("the directory {} is missing on store point", scene.archive.home.directory);
     assert!(verified.status.code() == Some(5) && stderr_of(&verified).contains(&expected), "{verified:?}");

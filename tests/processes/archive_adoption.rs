@@ -14,6 +14,7 @@ use serde_json::json;
 use crate::support::{
     Fleet,
     archives::{Objects, Vault, assert_restorable, connect, create_archive, fill, list, put, read},
+    disk::delete_directory,
     manual::Manual,
     mounts::{self, Mount},
     recovery::take_backup,
@@ -203,10 +204,10 @@ async fn leftover_is_offered_before_a_purge_and_can_be_adopted() {
     vault.move_away(&archive, MoveStage::Switched).await;
     // Without the mirror of its inventory, the home cannot repair itself.
     let moved: Archive = read(&vault.client, "archives/1").await;
-    fs::remove_dir_all(vault.directory_of(&moved)).expect("the home is lost");
+    delete_directory(&vault.directory_of(&moved));
     let server = &mut vault.servers[moved.home.server as usize - 1];
     server.kill();
-    fs::remove_dir_all(server.dir.join("inventories")).expect("the mirror is lost");
+    delete_directory(&server.dir.join("inventories"));
     server.start();
     vault.until_alert("archive_damaged").await;
 

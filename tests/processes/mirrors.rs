@@ -1,6 +1,6 @@
 //! A mirror follows its source, and is valid at every moment.
 
-use std::{collections::BTreeSet, fs, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 
 use bursar_testing::{Dice, scaled};
 use bursar_wire::{alerts::AlertCondition, archives::TicketAccess, mirrors::MirrorState, moves::MoveStage};
@@ -8,6 +8,7 @@ use tokio::time::sleep;
 
 use crate::support::{
     archives::{Vault, connect, create_archive, fill, put},
+    disk::delete_directory,
     mirrors::{file_names, have_same_objects, object_files, snapshots_in, trash_of},
     restic::{Laptop, back_up_and_prune},
     shell::Shell,
@@ -85,8 +86,8 @@ async fn mirror_without_its_directory_and_journals_is_copied_again() {
     laptop.shell.output_of("bursar credential add laptop --mirror --access restore --out offsite");
     let server = laptop.vault.offsite_server();
     server.kill();
-    fs::remove_dir_all(&mirror).expect("the mirror exists");
-    fs::remove_dir_all(server.dir.join("inventories")).expect("its duplicate exists");
+    delete_directory(&mirror);
+    delete_directory(&server.dir.join("inventories"));
 
     server.start();
 

@@ -11,6 +11,7 @@ use tokio::time::timeout;
 use crate::support::{
     TIMEOUT,
     archives::read,
+    disk::delete_directory,
     mirrors::{object_files, snapshots_in},
     program::Background,
     restic::{Laptop, restic},
@@ -141,7 +142,7 @@ async fn stopped_backup_spoils_no_snapshot_of_the_rebuilt_home() {
     let running = RunningBackup::start(&laptop, &home).await;
     running.process.signal(Signal::STOP);
 
-    until("the directory is deleted", async || fs::remove_dir_all(&laptop.vault.directories[&lost]).ok()).await;
+    delete_directory(&laptop.vault.directories[&lost]);
     until_disk_is_missed(&laptop, lost).await;
     let reached = snapshots_in(&mirror);
     let printed = laptop.vault.run("archive promote laptop --yes --wait");

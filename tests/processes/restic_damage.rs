@@ -14,6 +14,7 @@ use bursar_wire::{alerts::Alert, archives::Archive, mirrors::MirrorState, reposi
 
 use crate::support::{
     archives::read,
+    disk::delete_directory,
     mirrors::{have_same_objects, object_files},
     restic::{Laptop, restic},
     shim, stderr_of,
@@ -498,7 +499,7 @@ async fn lost_pack_of_a_running_backup_raises_an_alert() {
 #[tokio::test(flavor = "multi_thread")]
 async fn idle_mirror_whose_directory_is_gone_is_filled_again() {
     let (laptop, copies) = Laptop::mirrored(1).await;
-    fs::remove_dir_all(&copies[1]).expect("the directory is removed");
+    delete_directory(&copies[1]);
 
     until("the mirror has its objects again", async || have_same_objects(&copies).then_some(())).await;
 

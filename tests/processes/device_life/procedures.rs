@@ -13,6 +13,7 @@ use tokio::net::TcpStream;
 use super::fleet::Life;
 use crate::support::{
     archives::{list, read},
+    disk::delete_directory,
     recovery::take_backup,
     restic::OWN_CERTIFICATE_FOR_LOCALHOST,
     storage::{StorageServer, until_offline, until_store_point},
@@ -381,7 +382,7 @@ impl Life {
         self.add_server().await;
         let target = self.move_to_the_newest_server(&archive).await;
         let vault = &self.laptop.vault;
-        fs::remove_dir_all(&vault.directories[&target]).expect("the disk is gone");
+        delete_directory(&vault.directories[&target]);
         until_offline(&vault.fleet, target, "missing").await;
         self.abandon(target).await;
         let preview = self.confirm(&format!("archive adopt {}", archive.home.directory), "");

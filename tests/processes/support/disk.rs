@@ -221,3 +221,10 @@ pub fn copy_folder(from: &Path, to: &Path) {
         }
     }
 }
+
+/// Deletes a directory while a server may still create files in it.
+pub fn delete_directory(directory: &Path) {
+    while let Err(error) = fs::remove_dir_all(directory) {
+        assert_eq!(error.kind(), std::io::ErrorKind::DirectoryNotEmpty, "cannot delete {}: {error}", directory.display());
+    }
+}
