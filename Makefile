@@ -1,6 +1,6 @@
-# The README uses `make run`, `make test` and `make package`. The other targets are tools for developers.
+# The README uses `make run`, `make test`, `make package` and `make image`. The other targets are tools for developers.
 
-.PHONY: help setup build optimized package run clean-demo test test-full test-status check simulate mutants soak bench
+.PHONY: help setup build optimized package image run clean-demo test test-full test-status check simulate mutants soak bench
 
 DEMO_DIR ?= demo-data
 
@@ -21,6 +21,10 @@ PACKAGE_DIR = $${CARGO_TARGET_DIR:-target}/package
 package: build ## Build the Debian package in target/package
 	rm -f $(PACKAGE_DIR)/bursar*.deb
 	scripts/package $${CARGO_TARGET_DIR:-target}/release/bursar $(PACKAGE_DIR)
+
+image: build ## Build the container image in target/image
+	@scripts/setup buildah
+	scripts/image $${CARGO_TARGET_DIR:-target}/release/bursar $${CARGO_TARGET_DIR:-target}/image
 
 # A development build takes a third of the time of a release build, and `make test` reuses it.
 run: setup ## Start the demo: three authority nodes, three storage servers and sample devices on this machine; Ctrl-C stops it

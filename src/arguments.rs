@@ -1,5 +1,8 @@
 //! The command line.
 
+#[doc(hidden)]
+pub mod additions;
+
 use std::{
     ffi::OsString,
     path::{Path, PathBuf},
@@ -15,6 +18,7 @@ use crate::{authority::SetPeers, directory_owner::Owner, logging::LogFormat, man
 #[derive(Parser, Debug)]
 #[command(name = "bursar", version = program::version(), propagate_version = true, disable_help_subcommand = true)]
 #[command(after_help = bursar_cli::exit_codes_help())]
+#[command(subcommands = [additions::Setup::command()], mut_subcommand("storage-server", additions::with_join))]
 pub struct Arguments {
     /// Options of API commands, given before the subcommand
     #[command(flatten)]
@@ -31,16 +35,20 @@ impl Arguments {
         let mut program = Self::command();
         let matches = program.try_get_matches_from_mut(args)?;
         let arguments = Self::from_arg_matches(&matches)?;
-        match (arguments.options.given(), &arguments.command) {
-            (None, _) | (_, Command::Operator(_)) => Ok((arguments, matches)),
-            (Some(flag), _) => {
-                let name = matches.subcommand_name().unwrap_or_default();
-                let reason =
-                    format!("{flag} before the subcommand is for commands that use the API, and `bursar {name}` does not");
-                Err(program.error(ErrorKind::ArgumentConflict, reason))
-            }
+        if !matches!(arguments.command, Command::Operator(_)) {
+            refuse_api_options(&mut program, &matches)?;
         }
+        Ok((arguments, matches))
     }
+}
+
+/// For a command that does not use the API.
+fn refuse_api_options(program: &mut clap::Command, matches: &ArgMatches) -> Result<(), clap::Error> {
+    let options = bursar_cli::LeadingOptions::from_arg_matches(matches)?;
+    let Some(flag) = options.given() else { return Ok(()) };
+    let name = matches.subcommand_name().unwrap_or_default();
+    let reason = format!("{flag} before the subcommand is for commands that use the API, and `bursar {name}` does not");
+    Err(program.error(ErrorKind::ArgumentConflict, reason))
 }
 
 /// The subcommands.
@@ -49,7 +57,7 @@ pub enum Command {
     /// Initialise, join, run and restore authority nodes
     #[command(subcommand)]
     Authority(Authority),
-    /// Initialise storage servers, print their connection strings, and run them
+    /// Initialise, join and run storage servers
     #[command(subcommand)]
     StorageServer(StorageServer),
     /// Run a complete fleet on this machine for testing
@@ -187,6 +195,7 @@ pub struct Init {
 
 /// `bursar authority join`
 #[derive(Args, Debug)]
+#[command(arg = additions::run_flag("node"))]
 pub struct Join {
     /// Data directory of the node, empty or not existing yet
     #[arg(long, value_name = "DIRECTORY")]

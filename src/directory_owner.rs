@@ -36,6 +36,14 @@ impl Owner {
         if is_other_kind { Err(WrongDirectory { directory: directory.to_owned(), found }) } else { Ok(()) }
     }
 
+    /// The group of its commands.
+    pub(crate) const fn command(self) -> &'static str {
+        match self {
+            Self::AuthorityNode => "authority",
+            Self::StorageServer => "storage-server",
+        }
+    }
+
     const fn other(self) -> Self {
         match self {
             Self::AuthorityNode => Self::StorageServer,
@@ -61,10 +69,6 @@ impl Owner {
 impl WrongDirectory {
     /// Suggests the command for which the directory is the right one.
     pub fn advice(&self) -> Advice {
-        let command = match self.found {
-            Owner::AuthorityNode => "authority",
-            Owner::StorageServer => "storage-server",
-        };
-        Advice::next(format!("bursar {command} run --dir {}", quoted_path(&self.directory)))
+        Advice::next(format!("bursar {} run --dir {}", self.found.command(), quoted_path(&self.directory)))
     }
 }

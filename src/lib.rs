@@ -11,10 +11,15 @@ pub mod authority;
 pub mod demo;
 pub mod directory_owner;
 pub mod doctor;
+#[doc(hidden)]
+pub mod joining;
 pub mod logging;
 pub mod man_pages;
 pub mod program;
 pub mod readiness;
+mod service;
+#[doc(hidden)]
+pub mod setup;
 pub mod signals;
 pub mod storage_server;
 

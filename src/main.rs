@@ -5,16 +5,19 @@ use std::{process::ExitCode, time::Duration};
 use bursar::{
     World,
     advice::Advice,
-    arguments::{Arguments, Authority, Command, Run, StorageServer, help_for},
+    arguments::{Arguments, Authority, Command, Run, StorageServer, additions::Invocation, help_for},
     authority::{
         self, CommandError, SetPeersError,
         recovery::{self, RecoveryError},
     },
     demo,
     directory_owner::WrongDirectory,
-    doctor, logging,
+    doctor,
+    joining::{self, JoiningError},
+    logging,
     program::{self, Ended, Start},
     readiness,
+    setup::{self, SetupError},
     signals::{SignalError, Signals},
     storage_server::{self, StorageServerError},
 };
@@ -44,11 +47,30 @@ fn main() -> ExitCode {
 async fn run_command() -> ExitCode {
     // Files must be accessible only by their owner, including those that RocksDB creates.
     let inherited_umask = rustix::process::umask(Mode::RWXG | Mode::RWXO);
-    let (invoked, command) = match Arguments::parse_command_line(std::env::args_os()) {
-        Ok((arguments, invoked)) => (invoked, arguments.command),
+    let (invocation, invoked) = match Invocation::parse(std::env::args_os()) {
+        Ok(parsed) => parsed,
         Err(error) => return print_parse_error(&error),
     };
     let world = World::real();
+    let command = match invocation {
+        Invocation::Released(command) => command,
+        Invocation::Setup(arguments) => {
+            let result = setup::run(&world, &arguments).await;
+            return report_result(result, SetupError::exit_code, |error| error.advice(arguments.dir.as_deref()));
+        }
+        Invocation::JoinServer(join) => {
+            let result = joining::join_server(&world, &join).await;
+            return report_result(result, JoiningError::exit_code, |error| {
+                error.advice(&join.dir, "bursar storage-server join --help")
+            });
+        }
+        Invocation::JoinAndRunNode(join) => {
+            let result = joining::join_and_run_node(&world, &join).await;
+            return report_result(result, JoiningError::exit_code, |error| {
+                error.advice(&join.dir, "bursar authority join --help")
+            });
+        }
+    };
     if let Some((owner, directory)) = command.data_directory()
         && let Err(wrong) = owner.require(&world, directory)
     {

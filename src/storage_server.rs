@@ -9,7 +9,9 @@ use serde_json::json;
 use crate::{
     World,
     arguments::{ConnectionString, Format, InitStorageServer, Listening},
+    directory_owner::Owner,
     license::read_license_key,
+    service::Service,
 };
 
 pub use bursar_storage_server::{RunError, StorageServerError, issue, make, run, run_command};
@@ -20,9 +22,13 @@ const TRANSFER_PORT: u16 = 4286;
 
 /// `bursar storage-server init`
 pub fn init_command(world: &World, arguments: &InitStorageServer) -> Result<(), StorageServerError> {
+    let InitStorageServer { name, primary_address, secondary_address, device_address, listening, .. } = arguments;
+    let advertised =
+        Advertised { primary: primary_address.clone(), secondary: secondary_address.clone(), devices: device_address.clone() };
     let license_key = read_license_key(&*world.files, &arguments.license_key_file)?;
-    let issued = make(world, &arguments.dir, settings(arguments), &license_key)?;
+    let issued = make(world, &arguments.dir, settings(name, advertised, listening), &license_key)?;
     eprintln!("Storage server {} initialised in {}.", issued.says.name, arguments.dir.display());
+    eprintln!("Start it with: {}", Service::new(Owner::StorageServer, &arguments.dir).start_command());
     print_connection_string(&issued, &arguments.dir, arguments.output);
     Ok(())
 }
@@ -58,27 +64,18 @@ fn print_connection_string(issued: &Issued, directory: &Path, format: Format) {
     }
 }
 
-fn settings(arguments: &InitStorageServer) -> Settings {
-    let InitStorageServer { name, primary_address, secondary_address, device_address, listening, .. } = arguments;
+pub(crate) fn settings(name: &str, advertised: Advertised, listening: &Listening) -> Settings {
     let Listening { listen_peer, listen_transfer, listen_control, listen_devices } = listening;
     let or_everywhere = |chosen: &Option<Address>, port| {
-        let advertised = secondary_address.iter().chain([primary_address]);
-        chosen.clone().unwrap_or_else(|| Address::on_all_interfaces(port, advertised))
+        chosen
+            .clone()
+            .unwrap_or_else(|| Address::on_all_interfaces(port, advertised.secondary.iter().chain([&advertised.primary])))
     };
-    Settings {
-        name: name.clone(),
-        listen: Listen {
-            peer: or_everywhere(listen_peer, PEER_PORT),
-            transfer: or_everywhere(listen_transfer, TRANSFER_PORT),
-            control: or_everywhere(listen_control, primary_address.port()),
-            devices: listen_devices.clone(),
-        },
-        advertised: Advertised {
-            primary: primary_address.clone(),
-            secondary: secondary_address.clone(),
-            devices: device_address.clone(),
-        },
-        authority: Default::default(),
-        scrub: Default::default(),
-    }
+    let listen = Listen {
+        peer: or_everywhere(listen_peer, PEER_PORT),
+        transfer: or_everywhere(listen_transfer, TRANSFER_PORT),
+        control: or_everywhere(listen_control, advertised.primary.port()),
+        devices: listen_devices.clone(),
+    };
+    Settings { name: name.to_owned(), listen, advertised, authority: Default::default(), scrub: Default::default() }
 }

@@ -21,6 +21,7 @@ mod drains;
 mod fleet_map;
 pub(crate) mod health;
 mod identity_providers;
+mod join_tokens;
 mod last_backups;
 mod license;
 mod mirror_settings;

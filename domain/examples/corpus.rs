@@ -41,6 +41,8 @@ mod repository_history;
 mod retention_history;
 #[path = "../tests/common/safeguard_history.rs"]
 mod safeguard_history;
+#[path = "../tests/common/server_token_history.rs"]
+mod server_token_history;
 #[path = "../tests/common/sign_in_history.rs"]
 mod sign_in_history;
 #[path = "../tests/common/site_history.rs"]
@@ -59,7 +61,8 @@ use bursar_domain::{Actor, Command, Hash, Proposal, RequestId, Submission, Times
 use bursar_testing::Ledger;
 use corpus::{
     ADOPTION, ARCHIVES, BACKUPS, DEVICE_FILES, DEVICES, FAILBACK, FINALIZATION, FREE_SPACE, INTEGRATIONS, LOSSES, MIRRORS,
-    NOTIFICATIONS, RELEASES, REPOSITORIES, RETENTION, SAFEGUARDS, SIGN_IN, SITES, UPGRADES, USERS, folder, joined, summary,
+    NOTIFICATIONS, RELEASES, REPOSITORIES, RETENTION, SAFEGUARDS, SERVER_TOKENS, SIGN_IN, SITES, UPGRADES, USERS, folder, joined,
+    summary,
 };
 
 /// The time before the first command of a history.
@@ -94,6 +97,7 @@ fn main() -> io::Result<()> {
         (LOSSES, SECOND_MS, loss_history::commands()),
         (FAILBACK, SECOND_MS, failback_history::commands()),
         (SAFEGUARDS, SECOND_MS, safeguard_history::commands()),
+        (SERVER_TOKENS, SECOND_MS, server_token_history::commands()),
     ];
     for ([proposed, journal, led_to], step_ms, commands) in histories {
         if [proposed, journal, led_to].iter().all(|file| !folder.join(file).exists()) {

@@ -5,7 +5,7 @@ use std::path::Path;
 use super::{ClusterInitError, CommandError, JoinError};
 use crate::advice::{Advice, CLOCK};
 
-const TOKEN: &str = "The file must contain exactly the line that `bursar cluster invite` printed.";
+const TOKEN: &str = "The file must contain exactly the line that `bursar cluster invite` or `bursar server invite` printed.";
 
 impl CommandError {
     /// What to do next after `init` or `join` failed. `help` is the help command of that subcommand.

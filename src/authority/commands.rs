@@ -17,7 +17,9 @@ use super::{
 use crate::{
     World,
     arguments::{Addresses, Init, Join, NodeLabels},
+    directory_owner::Owner,
     license::{LicenseFileError, read_license_key},
+    service::Service,
 };
 
 /// Default port for storage servers.
@@ -68,7 +70,7 @@ pub fn init_command(world: &World, init: Init) -> Result<(), CommandError> {
         println!("  master license key  {}  (keep a copy in a safe place)", file.display());
     }
     println!("Next, start the node, then create the first administrator with the setup secret:");
-    println!("  bursar authority run --dir {}", quoted_path(&init.dir));
+    println!("  {}", Service::new(Owner::AuthorityNode, &init.dir).start_command());
     println!(
         "  bursar login --url https://{} --ca-file {} --setup-secret-file {}",
         init.addresses.api_address,
@@ -80,14 +82,19 @@ pub fn init_command(world: &World, init: Init) -> Result<(), CommandError> {
 
 /// `bursar authority join`
 pub async fn join_command(world: &World, arguments: Join) -> Result<(), CommandError> {
+    join_cluster(world, &arguments).await?;
+    println!("Next, start the node. It becomes a member when it has caught up:");
+    println!("  {}", Service::new(Owner::AuthorityNode, &arguments.dir).start_command());
+    Ok(())
+}
+
+pub(crate) async fn join_cluster(world: &World, arguments: &Join) -> Result<(), CommandError> {
     let config = config(&arguments.addresses)?;
     let invitation = read_invitation(&*world.files, &arguments.token_file)?;
     let timeout = Duration::from_secs(arguments.timeout_s);
     let node = join(Joining { world, directory: &arguments.dir, config, invitation, timeout }).await?;
-    write_labels(world, &arguments.dir, arguments.labels).map_err(JoinError::from)?;
+    write_labels(world, &arguments.dir, arguments.labels.clone()).map_err(JoinError::from)?;
     println!("This machine joined the cluster as {node}.");
-    println!("Next, start the node. It becomes a member when it has caught up:");
-    println!("  bursar authority run --dir {}", quoted_path(&arguments.dir));
     Ok(())
 }
 
@@ -98,12 +105,12 @@ fn write_labels(world: &World, dir: &Path, NodeLabels { name, site }: NodeLabels
     DataDirectory::open(world, dir)?.write_introduction(&Introduction { name, site })
 }
 
-fn read_invitation(files: &dyn Files, file: &Path) -> Result<Invitation, CommandError> {
+pub(crate) fn read_invitation(files: &dyn Files, file: &Path) -> Result<Invitation, CommandError> {
     let invitation = files.read_private_text(file, SMALL_FILE_BYTES_MAX)?.parse();
     invitation.map_err(|source| CommandError::Invitation { file: file.to_owned(), source })
 }
 
-pub(super) fn config(addresses: &Addresses) -> Result<Config, ConfigFault> {
+pub(crate) fn config(addresses: &Addresses) -> Result<Config, ConfigFault> {
     let everywhere = |advertised: &Address| Address::on_all_interfaces(advertised.port(), [advertised]);
     let Addresses { peer_address: peer, api_address: api, control_address: control, .. } = addresses.clone();
     let control = control.unwrap_or_else(|| Address::new(peer.host(), CONTROL_PORT).expect("the host of an address"));

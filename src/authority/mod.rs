@@ -13,5 +13,6 @@ pub use bursar_node::{
     Stores, check_stores_exist, compare_stores, found, join, open_ledger, open_log,
 };
 pub use commands::{CommandError, init_command, join_command};
+pub(crate) use commands::{config, join_cluster, read_invitation};
 pub use run::{run, run_watched};
 pub use set_peers::{SetPeers, set_peers_command};

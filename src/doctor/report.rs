@@ -49,7 +49,6 @@ impl Finding {
         Self { check, passed: false, warning: false, detail: detail.into() }
     }
 
-    #[cfg(test)]
     pub const fn has_passed(&self) -> bool {
         self.passed
     }

@@ -29,6 +29,8 @@ const DISK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout of a connection attempt.
 const PORT_TIMEOUT: Duration = Duration::from_secs(3);
 
+const PORT_REMEDY: &str = "stop it, or set another port in bursar.toml";
+
 /// Reported if a server has files, but no identity.
 const IDENTITY_MISSING: &str = "identity.toml is missing, but other files of a storage server exist. If `bursar \
                                 storage-server init` was interrupted, run it again; otherwise restore the file from a backup";
@@ -209,13 +211,26 @@ async fn check_store_point(
 
 async fn examine_ports(world: &World, listen: &Listen, is_running: bool, report: &mut Report) {
     let ports = [("peer port", &listen.peer), ("transfer port", &listen.transfer), ("control port", &listen.control)];
-    for (check, address) in ports.into_iter().chain(listen.devices.iter().map(|address| ("device port", address))) {
-        report.add(if is_running {
+    let ports: Vec<_> = ports.into_iter().chain(listen.devices.iter().map(|address| ("device port", address))).collect();
+    let mut findings = Vec::new();
+    for &(check, address) in &ports {
+        findings.push(if is_running {
             check_port_in_use(&*world.network, check, address).await
         } else {
             check_port_free(&*world.network, check, address).await
         });
     }
+    // A server opens its ports in this order, and waits for one that is in use. So it is the last one that answers.
+    let first_silent = findings.iter().position(|finding| !finding.has_passed());
+    if let Some(taken) = first_silent.filter(|_| is_running).and_then(|index| index.checked_sub(1)) {
+        let (check, address) = ports[taken];
+        findings.truncate(taken);
+        findings.push(Finding::failed(
+            check,
+            format!("{address} is in use by another program, so the server cannot start: {PORT_REMEDY}"),
+        ));
+    }
+    findings.into_iter().for_each(|finding| report.add(finding));
 }
 
 /// Checks a port of a running server. It only connects, because binding could take the port from a server that is starting.
@@ -252,8 +267,7 @@ async fn check_port_free(network: &dyn Network, check: &'static str, address: &A
     match network.bind(address).await {
         Ok(_listener) => Finding::passed(check, format!("{address} is free")),
         Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
-            let remedy = "stop it, or set another port in bursar.toml";
-            Finding::failed(check, format!("{address} is in use by another program: {remedy}"))
+            Finding::failed(check, format!("{address} is in use by another program: {PORT_REMEDY}"))
         }
         Err(error) => Finding::failed(check, format!("cannot listen on {address} ({error}): correct the address in bursar.toml")),
     }

@@ -1,6 +1,10 @@
 //! `bursar select-version`
 
-use std::{fs::File, io, path::PathBuf};
+use std::{
+    fs::File,
+    io,
+    path::{Path, PathBuf},
+};
 
 use bursar_domain::Version;
 use bursar_host::real_installer;
@@ -24,6 +28,21 @@ pub enum SelectError {
     Owner(io::Error),
     #[error("cannot select version {0}: {1}")]
     Install(Version, Box<InstallError>),
+}
+
+/// With this variable, a start does what the package's units do with `--unless-selected`. A container has no unit.
+const KEEP_VERSION: &str = "BURSAR_KEEP_VERSION";
+
+/// A failure does not prevent the start, as with the units.
+pub(super) async fn keep_version_if_asked(world: &World, directory: &Path) {
+    if std::env::var_os(KEEP_VERSION).is_none_or(|value| value.is_empty()) {
+        return;
+    }
+    match select_command(world, &SelectVersion { dir: directory.to_owned(), program: None, unless_selected: true }).await {
+        // The start reports these.
+        Ok(()) | Err(SelectError::NoMachine(_) | SelectError::Runs(_)) => {}
+        Err(error) => tracing::warn!(%error, "cannot keep this version in the data directory"),
+    }
 }
 
 /// Makes a program the one that runs a machine.

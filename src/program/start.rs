@@ -64,6 +64,7 @@ pub async fn start(world: &World, run: &Run, signals: &mut Signals) -> Start {
         () = wait_for_lock(world, &run.dir) => {}
         _ = signals.next() => return Start::Elsewhere(ExitCode::SUCCESS),
     }
+    super::select::keep_version_if_asked(world, &run.dir).await;
     let programs = program_directory(world, &run.dir);
     if matches!(programs.selection(), Ok(None)) {
         return Start::Here;

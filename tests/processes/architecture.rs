@@ -60,7 +60,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         ],
     ),
     ("bursar-host", &["bursar-domain", "bursar-net", "bursar-notify", "bursar-installer", "bursar-storage", "bursar-releases"]),
-    ("bursar-storage-server", &["bursar-net", "bursar-installer", "bursar-host", "bursar-agent"]),
+    ("bursar-storage-server", &["bursar-net", "bursar-wire", "bursar-installer", "bursar-host", "bursar-agent"]),
     (
         "bursar-node",
         &[

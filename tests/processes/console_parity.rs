@@ -31,9 +31,11 @@ const COMMANDS_WITHOUT_PAGE: Exceptions = &[
             "authority recover",
             "authority new-setup-secret",
             "storage-server init",
+            "storage-server join",
             "storage-server run",
             "storage-server connection-string",
             "archive export",
+            "setup",
             "doctor",
             "select-version",
             "demo",
@@ -55,6 +57,9 @@ const COMMANDS_WITHOUT_PAGE: Exceptions = &[
             "cluster backup keygen",
             "cluster backup verify",
             "event verify",
+            "archive import",
+            "fleet diff",
+            "fleet apply",
         ],
     ),
     (
@@ -62,7 +67,7 @@ const COMMANDS_WITHOUT_PAGE: Exceptions = &[
         &["store-point promote", "server promote", "destination promote"],
     ),
     ("it repeats `archive failback` for each archive of the console's list “Awaits failback”", &["destination failback"]),
-    ("these assemble a file from many requests, and change nothing", &["event export", "upgrade report"]),
+    ("these assemble a file from many requests, and change nothing", &["event export", "upgrade report", "fleet export"]),
     (LICENSE_KEY, &["cluster replace-license-key"]),
 ];
 

@@ -36,6 +36,8 @@ const OTHER_COMMANDS: &[(&str, &[&str])] = &[
             "cluster retention",
             "cluster revoke-invitation",
             "cluster transfer-leadership",
+            "server invite",
+            "server revoke-invitation",
         ],
     ),
     ("the life of a released fleet begins with an upgrade", &["cluster raise-level", "release", "release-key", "upgrade"]),
@@ -59,6 +61,7 @@ const OTHER_COMMANDS: &[(&str, &[&str])] = &[
         ],
     ),
     ("`mirrors_failback` checks the files of a device after them", &["archive failback", "destination failback"]),
+    ("they send the requests of other commands", &["archive import", "fleet apply"]),
     ("they remove only what is empty", &["destination remove", "store-point remove"]),
     (
         "a procedure here has the same effect, through the API or for a whole store point",

@@ -29,7 +29,7 @@ use crate::support::{
 };
 
 /// The collections whose objects belong to a site. All others belong to the whole fleet.
-const AT_A_SITE: [&str; 11] = [
+const AT_A_SITE: [&str; 12] = [
     "alerts",
     "archives",
     "destinations",
@@ -37,6 +37,7 @@ const AT_A_SITE: [&str; 11] = [
     "events",
     "moves",
     "operations",
+    "server-invitations",
     "servers",
     "sites",
     "store-points",
@@ -222,6 +223,7 @@ impl Route {
             | "POST alerts/unmute"
             | "POST archives"
             | "POST moves"
+            | "POST server-invitations"
             | "POST drains" => (permission, RequiredScope::Site),
             _ => match self.collection() {
                 Some(collection) if AT_A_SITE.contains(&collection) => (permission, RequiredScope::Site),
@@ -286,7 +288,7 @@ impl Route {
             "POST archives/{id}/accept-loss" => json!({}),
             "POST archives/{id}/rollback" => json!({ "to": "2020-01-01T00:00:00Z" }),
             "POST devices" => json!({ "name": "new", "destination": numbers["destinations"] }),
-            "POST devices/{id}/credentials" => json!({ "destination": numbers["destinations"] }),
+            "POST devices/{id}/credentials" | "POST server-invitations" => json!({ "destination": numbers["destinations"] }),
             "PUT archives/{id}/quota" => json!({ "quota_inherited": true, "quota_bytes": null }),
             "PUT device-groups/{id}/backup-policy" => json!({ "quota_bytes": null, "warning_seconds": 0, "critical_seconds": 0 }),
             "PUT destinations/{id}/restic" => json!({ "trash_seconds": 1 }),
@@ -392,6 +394,7 @@ impl Objects {
             ("release-keys", key.id),
             ("releases", release.id),
             ("roles", role),
+            ("server-invitations", create(fleet, "server-invitations", &json!({ "destination": destination })).await),
             ("servers", server.id),
             ("sites", own_site.id),
             ("store-points", store_point),

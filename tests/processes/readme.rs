@@ -16,7 +16,8 @@ const README: &str = include_str!("../../README.md");
 /// The data directory of every node in the README.
 const DATA: &str = "/var/lib/bursar";
 /// Markers after `sh` on a fence whose commands are not run here, with the reason.
-const NOT_RUN: [(&str, &str); 2] = [
+const NOT_RUN: [(&str, &str); 3] = [
+    ("systemd", "the tests in `systemd.rs` run them"),
     ("installs", "they install packages, and build the program that is under test"),
     ("tests", "they run all tests, this one among them"),
 ];

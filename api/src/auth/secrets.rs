@@ -21,7 +21,7 @@ pub fn claimed_token(setup_secret: &Secret, request: &RequestId) -> Secret {
     Secret::new(format!("{TOKEN_PREFIX}{}", URL_SAFE_NO_PAD.encode(derived.as_bytes())))
 }
 
-/// Generates the secret of an invitation of an authority node: 256 random bits.
+/// Generates the secret of a join token: 256 random bits.
 pub fn mint_invitation_secret(entropy: &dyn Entropy) -> Secret {
     Secret::new(random(entropy))
 }

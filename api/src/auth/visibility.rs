@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bursar_domain::{
     Actor, Command, DeviceId, ObjectRef, Outcome, Permission, Place, Rejection, Rights, State, alert, archive, archive_move,
-    drain, server, store_point,
+    drain, join_token, server, store_point,
 };
 use tokio::time::Instant;
 
@@ -89,7 +89,8 @@ pub(crate) struct Attempt {
 impl Attempt {
     pub(crate) fn new(actor: Actor, command: &Command) -> Self {
         let targets = match command {
-            Command::Server(server::Command::Add { destination, .. }) => vec![(*destination).into()],
+            Command::Server(server::Command::Add { destination, .. })
+            | Command::JoinToken(join_token::Command::IssueForServer { destination, .. }) => vec![(*destination).into()],
             Command::StorePoint(store_point::Command::Create { server, .. }) => vec![(*server).into()],
             Command::Archive(archive::Command::Place { destination, .. }) => vec![(*destination).into()],
             Command::Move(archive_move::Command::Create { archive, .. }) => vec![(*archive).into()],

@@ -47,9 +47,11 @@ fn full_kind(state: &State, command: &Command, max: usize) -> Option<&'static st
         }
         Command::Role(role::Command::Create { .. }) => ("roles", state.roles().len() >= max),
         Command::Token(token::Command::Issue { .. }) => ("tokens", has(state.tokens(), max, |row| row.session.is_none())),
-        Command::JoinToken(join_token::Command::Issue { .. }) => {
-            ("join tokens", has(state.join_tokens(), max, |row| row.used_by.is_none()))
-        }
+        Command::JoinToken(
+            join_token::Command::Issue { .. }
+            | join_token::Command::IssueWithProfile { .. }
+            | join_token::Command::IssueForServer { .. },
+        ) => ("join tokens", has(state.join_tokens(), max, |row| !row.is_used())),
         Command::ReleaseKey(release_key::Command::Add { .. }) => ("release keys", state.release_keys().len() >= max),
         Command::DeviceGroup(device_group::Command::Create { .. }) => ("device groups", state.device_groups().len() >= max),
         _ => return None,

@@ -1,23 +1,16 @@
-//! The cluster: members, invitations, leader, feature level and provider.
-
-use std::sync::Arc;
+//! The cluster: members, leader, feature level and provider.
 
 use axum::extract::State;
 use bursar_domain::{
-    self as domain, AuthorityNodeId, Command, Cursor, JoinTokenId, ObjectRef, Permission,
+    self as domain, AuthorityNodeId, Command, Cursor, ObjectRef, Permission,
     authority_node::{AuthorityNode, Intent},
-    join_token::{self, JoinToken},
     table::Table,
-    token,
 };
-use bursar_net::Fingerprint;
 use bursar_wire::{
-    Secret,
     cluster::{
-        self, AgreedLevel, EditMember, InviteMember, IssuedInvitation, LeaderSites, Leadership, Member, MemberRole, Provider,
-        RaiseLevel, SetLeaderSites, SetProvider, TransferLeadership,
+        self, AgreedLevel, EditMember, LeaderSites, Leadership, Member, MemberRole, Provider, RaiseLevel, SetLeaderSites,
+        SetProvider, TransferLeadership,
     },
-    invitation::Invitation,
     operations::Operation,
     page::{DryRun, Page, Warning},
     query::{ListQuery, ReadQuery},
@@ -27,7 +20,7 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    auth::{authentication::Caller, secrets},
+    auth::authentication::Caller,
     backends::authority::NodeStatus,
     http::{
         failure::Failure,
@@ -37,7 +30,7 @@ use crate::{
     read::resource::{Field, ReadRequest, Resource, View},
     write::{
         mutation::{Bodiless, Call, Mutation},
-        mutation_handler::{Edit, MutationResult, OutcomeSource},
+        mutation_handler::Edit,
     },
 };
 
@@ -75,7 +68,7 @@ impl Resource for AuthorityNode {
     ];
 
     fn routes() -> OpenApiRouter<Service> {
-        OpenApiRouter::new().routes(routes!(list_members, invite)).routes(routes!(read_member, edit_member, remove_member))
+        OpenApiRouter::new().routes(routes!(list_members)).routes(routes!(read_member, edit_member, remove_member))
     }
 
     fn table(state: &domain::State) -> &Table<Self> {
@@ -84,29 +77,6 @@ impl Resource for AuthorityNode {
 
     fn show(&self, view: &View) -> Self::Representation {
         Member::of(view, self, view.observed().and_then(|status| role(&status, self.id)))
-    }
-}
-
-impl Resource for JoinToken {
-    type Representation = cluster::Invitation;
-
-    const COLLECTION: &'static str = "cluster/invitations";
-
-    const READ: Permission = Permission::ClusterRead;
-
-    const FIELDS: &'static [Field<Self>] =
-        &[Field::number("id", |token| token.id.0.to_string()), Field::flag("used", |token| token.used_by.is_some().to_string())];
-
-    fn routes() -> OpenApiRouter<Service> {
-        OpenApiRouter::new().routes(routes!(list_invitations)).routes(routes!(read_invitation, revoke_invitation))
-    }
-
-    fn table(state: &domain::State) -> &Table<Self> {
-        state.join_tokens()
-    }
-
-    fn show(&self, view: &View) -> Self::Representation {
-        cluster::Invitation { expires_at: view.deadline(self.expires_at), ..cluster::Invitation::of(view, self) }
     }
 }
 
@@ -206,79 +176,6 @@ fn reduced_tolerance(state: &domain::State, node: AuthorityNodeId) -> Option<War
         failures(before)
     );
     Some(Warning { code: FAULT_TOLERANCE_REDUCED.into(), detail })
-}
-
-/// List the join tokens for new authority nodes, without their secrets.
-///
-/// Supported `filter` fields: `id`, `used` (`true` or `false`). Supported `sort` field: `id`.
-#[utoipa::path(get, path = "/api/v1/cluster/invitations", tag = "cluster", operation_id = "list_invitations", params(ListQuery),
-    security(("token" = ["cluster.read"])),
-    responses((status = 200, description = "A page of join tokens.", body = Page<cluster::Invitation>)))]
-async fn list_invitations(read_request: ReadRequest<ListQuery>) -> HandlerResult {
-    read_request.list::<JoinToken>().await
-}
-
-/// Issue a join token for a new authority node.
-///
-/// The join token is shown only in this response; a retry fails with `already_issued`. A join token cannot expire later than the
-/// API token that issues it: that is the default limit, and a later expiry is refused.
-#[utoipa::path(post, path = "/api/v1/cluster/members", tag = "cluster", operation_id = "invite_member",
-    request_body = InviteMember,
-    security(("token" = ["cluster.member.invite"])),
-    responses((status = 201, description = "The new join token.", body = IssuedInvitation)))]
-async fn invite(State(service): State<Service>, mutation: Mutation<InviteMember>) -> HandlerResult {
-    let latest = service.authority.latest();
-    let present = latest.authority_nodes().iter().filter(|node| node.intent.is_present());
-    let addresses = present.filter_map(|node| node.peer_address.as_str().parse().ok()).collect();
-    let secret = secrets::mint_invitation_secret(&*service.entropy);
-    let is_time_given = mutation.body.expires_in_seconds.is_some();
-    let time = service.authority.time();
-    let mut command = mutation.body.command(secret.hash(), time.clock)?;
-    if let Command::JoinToken(
-        join_token::Command::Issue { expires_at, .. } | join_token::Command::IssueWithProfile { expires_at, .. },
-    ) = &mut command
-    {
-        let actor = mutation.call.actor;
-        if is_time_given {
-            let expiry = token::issued_expiry(&latest, actor, "expires_in_seconds", Some(time.of_clock_time(*expires_at)));
-            expiry.map_err(|rejection| Failure::refused(&rejection, &latest))?;
-        } else if let Some(issuer_expires_at) = token::issuer_expiry(&latest, actor) {
-            *expires_at = time.clock_time_within(issuer_expires_at).min(*expires_at);
-        }
-    }
-    let ca_certificate = &latest.cluster().ok_or_else(|| Failure::not_founded(&latest))?.ca_certificate;
-    let certificate_authority = Fingerprint::from_pem(ca_certificate).map_err(|error| Failure::unusable_ca(&error))?;
-    let invitation = Invitation { certificate_authority, addresses, secret: secret.expose().to_owned() };
-    let MutationResult { outcome, source, state, actor } = service.submit_or_dry_run(mutation.call, command).await?;
-    match (outcome, source) {
-        (Ok(reply), OutcomeSource::Repeated) => Err(Failure::already_issued(reply.object, &state)),
-        (Ok(reply), OutcomeSource::Decided) => {
-            let token = state.join_tokens().get(JoinTokenId(reply.object.number()));
-            let token = token.ok_or_else(|| Failure::removed_since(reply.object, &state))?;
-            let expires_at = View::current(Arc::clone(&state), &service).deadline(token.expires_at);
-            let issued = IssuedInvitation::of(token, Secret::new(invitation.to_string()));
-            Ok(response::issued(&state, reply.object, &IssuedInvitation { expires_at, ..issued }))
-        }
-        (outcome, source) => service.respond(MutationResult { outcome, source, state, actor }),
-    }
-}
-
-/// Get a join token, without its secret.
-#[utoipa::path(get, path = "/api/v1/cluster/invitations/{id}", tag = "cluster", operation_id = "read_invitation",
-    params(("id" = u64, Path), ReadQuery),
-    security(("token" = ["cluster.read"])),
-    responses((status = 200, description = "The join token, without its secret.", body = cluster::Invitation)))]
-async fn read_invitation(Id(id): Id, read_request: ReadRequest<ReadQuery>) -> HandlerResult {
-    read_request.object(JoinTokenId(id)).await
-}
-
-/// Revoke an unused join token.
-#[utoipa::path(delete, path = "/api/v1/cluster/invitations/{id}", tag = "cluster", operation_id = "revoke_invitation",
-    params(("id" = u64, Path)),
-    security(("token" = ["cluster.member.invite"])),
-    responses((status = 204, description = "The join token was revoked.")))]
-async fn revoke_invitation(State(service): State<Service>, Id(id): Id, Bodiless(call): Bodiless) -> HandlerResult {
-    service.change(call, cluster::revoke(JoinTokenId(id))).await
 }
 
 /// Transfer the leadership to another authority node.

@@ -126,6 +126,14 @@ async fn create(State(service): State<Service>, Id(id): Id, mutation: Mutation<C
     if let Err(rejection @ Rejection::InvalidField { fault: FieldFault::PathMissing, .. }) = &mutation_result.outcome {
         return Err(Failure::path_missing(rejection, &path, server, &mutation_result.state));
     }
+    if let Err(rejection @ Rejection::InvalidField { fault: FieldFault::NotWritable, .. }) = &mutation_result.outcome {
+        let hint = format!(
+            "Give the directory to the user that runs the server. With the package, run `chown bursar-storage: {}` there; a path \
+             below /usr, /boot or /etc also needs ReadWritePaths in its unit.",
+            bursar_net::shell::quoted(&path)
+        );
+        return Err(Failure::refused(rejection, &mutation_result.state).hint(&hint));
+    }
     if let OutcomeSource::Predicted { warnings, .. } = &mut mutation_result.source {
         *warnings = path_warnings;
         return service.respond(mutation_result);

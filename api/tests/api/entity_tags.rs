@@ -22,7 +22,8 @@ type Cache = BTreeMap<String, CachedResponse>;
 /// The routes that return a single object, without the object's number.
 fn routes() -> Vec<String> {
     let document = serde_json::to_value(bursar_api::openapi()).unwrap();
-    let paths = document["paths"].as_object().unwrap().keys();
+    let paths = document["paths"].as_object().unwrap().iter();
+    let paths = paths.filter(|(_, methods)| methods["get"].is_object()).map(|(path, _)| path);
     let mut routes: Vec<_> = paths.filter_map(|path| path.strip_suffix("/{id}")).map(str::to_owned).collect();
     routes.push("/api/v1/cluster/level".to_owned());
     routes

@@ -235,7 +235,12 @@ pub async fn run_extended(
     let peer_lanes = Lanes {
         raft: node.lanes(),
         instance: fleet.instance_lane(),
-        join_handler: JoinHandler { node: node.clone(), issuer: issuer(world, cluster_key.clone()) },
+        join_handler: JoinHandler {
+            node: node.clone(),
+            issuer: issuer(world, cluster_key.clone()),
+            fleet: fleet.clone(),
+            program: world.program.clone(),
+        },
     };
     let with_files = |others| Arc::new(WithFiles { artifacts: releases.artifacts.clone(), others });
     let peer_port = PeerPort {

@@ -65,10 +65,11 @@ impl Advice {
             code::INVALID_FIELD if problem.errors.iter().any(|error| ["/manifest", "/signature"].contains(&&*error.pointer)) => {
                 problem.hint.as_deref()?
             }
-            code::INVALID_FIELD if problem.hint.as_ref().is_some_and(|hint| hint.contains("identity provider")) => {
-                problem.hint.as_deref()?
+            code::INVALID_FIELD => {
+                // The usual hint of the API speaks of fields and requests.
+                let specific = problem.hint.as_deref().filter(|hint| !hint.starts_with("Correct the field"));
+                accepted_forms.or(specific).unwrap_or("Correct it and run the command again.")
             }
-            code::INVALID_FIELD => accepted_forms.unwrap_or("Correct it and run the command again."),
             CODE_REQUIRED => "Set --code to the code from the authenticator app, or to a recovery code.",
             code::UNAUTHENTICATED => "Log in with a valid token.",
             code::METHOD_NOT_ALLOWED => OTHER_RELEASE,

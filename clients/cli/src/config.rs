@@ -139,6 +139,11 @@ fn session_user_directory(config: &Path) -> PathBuf {
     sibling(config, ".users")
 }
 
+/// The directory with the credential of each running import: `config.toml.imports` beside `config.toml`.
+pub(crate) fn import_directory(config: &Path) -> PathBuf {
+    sibling(config, ".imports")
+}
+
 fn sibling(config: &Path, suffix: &str) -> PathBuf {
     let mut folder = config.as_os_str().to_owned();
     folder.push(suffix);

@@ -35,6 +35,7 @@ exit_codes! {
         "bursar health: the cluster is unhealthy, its health is unknown, or an unacknowledged critical alert is firing;\n\
          bursar doctor: the node or storage server is unhealthy",
         "follow the remedies in the output";
+    Differs = 11, "bursar fleet diff: the cluster differs from the file", "review the differences, then `bursar fleet apply`";
     // The code that shells report for a program that the signal has ended.
     Interrupted = 130, "interrupted with Ctrl-C", "an upgrade continues: watch it with `bursar upgrade show --watch`";
 }

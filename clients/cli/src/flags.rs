@@ -10,7 +10,7 @@ pub(crate) fn describe_error(error: &FieldError) -> String {
 }
 
 /// A range in the unit of the option. The name of a field ends with its unit.
-fn range_with_unit(error: &FieldError) -> Option<String> {
+pub(crate) fn range_with_unit(error: &FieldError) -> Option<String> {
     let (min, max) = error.detail.strip_prefix("must be from ")?.split_once(" to ")?;
     let show: fn(u64) -> String = match error.pointer.rsplit_once('_')?.1 {
         "seconds" => durations::display,

@@ -24,6 +24,8 @@ mod out_file;
 mod output;
 mod password;
 mod protection;
+#[doc(hidden)]
+pub mod saved_logins;
 mod secret_output;
 mod session;
 mod settings;
@@ -275,6 +277,10 @@ async fn execute(
             }
             CommandGroup::Archive(WithOptions { options, command: ArchiveCommand::Export(export) }) => {
                 export.run(offline_format(&options, environment), &mut environment.console)
+            }
+            CommandGroup::Archive(WithOptions { options, command: ArchiveCommand::Import(import) }) => {
+                let config = environment.config_path();
+                import.run(&mut Session::open_for(needed, &options, environment).await?, config.as_deref()).await
             }
             group => group.run(needed, environment).await,
         },

@@ -35,7 +35,7 @@ use crate::{
 };
 
 /// The name of the context if `--context` is not given.
-const DEFAULT_CONTEXT: &str = "default";
+pub(crate) const DEFAULT_CONTEXT: &str = "default";
 
 /// What is saved as the user of a session from `--sso`. No user has an empty name.
 const SINGLE_SIGN_ON: &str = "";
@@ -438,7 +438,7 @@ fn show_settings(settings: &Settings, environment: &mut CommandEnvironment) -> R
     environment.console.line(&text)
 }
 
-fn config_path(environment: &CommandEnvironment) -> Result<PathBuf, Failure> {
+pub(crate) fn config_path(environment: &CommandEnvironment) -> Result<PathBuf, Failure> {
     environment.config_path().ok_or_else(|| {
         Failure::usage("Cannot locate the context file: neither HOME nor BURSAR_CONFIG is set.", "export BURSAR_CONFIG=FILE")
     })

@@ -14,6 +14,7 @@
 //! | `client` | enrolls, checks in, downloads and installs; requests backup tickets |
 //! | `offer` | verifies an offered release |
 //! | `installer` | runs the program that installs an app |
+//! | `kit` | the scripts and units for a device that backs up with restic instead |
 //! | `delays` | when a device contacts the authority again |
 //! | `simulation` | the upgrade of many devices by the rules of the cluster, in virtual time |
 
@@ -22,6 +23,8 @@ mod delays;
 mod directory;
 mod enrollment;
 mod installer;
+#[doc(hidden)]
+pub mod kit;
 mod offer;
 mod simulation;
 

@@ -376,6 +376,9 @@ fn admit(draft: &mut Draft<'_>, secret: Hash, public_key: Hash, facts: &Facts) -
     let now = draft.now();
     let state = draft.state();
     let token = state.join_tokens().find(&secret).ok_or(Rejection::JoinTokenUnknown)?;
+    if token.server.is_some() {
+        return Err(Rejection::JoinTokenForServer { token: token.id });
+    }
     // A machine that lost the response retries and gets the same id. Other machines can know the identity of its data
     // directory, so only the public key proves that it is the same machine, and only until it is a voter.
     let is_retry = |node: &AuthorityNode| {

@@ -1,4 +1,4 @@
-//! A join token: a single-use credential with which an authority node joins the cluster.
+//! A join token: a single-use credential with which an authority node joins the cluster, or a storage server a destination.
 
 use std::fmt;
 
@@ -10,21 +10,25 @@ use crate::{
     authority_node::Profile,
     cluster::existing_cluster,
     decision::{Outcome, Reply},
+    destination,
     draft::Draft,
     encoding::{Encoded, Kind},
     hash::Hash,
+    ids::ServerGuid,
     level::Level,
     noun::{Noun, NounCommand, NounEvent, event_kinds},
-    nouns::{AuthorityNodeId, JoinTokenId, ObjectRef},
+    nouns::{AuthorityNodeId, DestinationId, JoinTokenId, ObjectRef},
     permission::Permission,
     rejection::{Blocker, FieldFault, Rejection},
+    server::{self, Server},
     state::{Stamp, State, advance_past},
     table::Row,
+    text::Name,
     time::Timestamp,
     token,
 };
 
-/// A single-use credential for a new authority node. Its secret is shown once, and only the hash is stored.
+/// A single-use credential for a new machine. Its secret is shown once, and only the hash is stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct JoinToken {
@@ -38,15 +42,39 @@ pub struct JoinToken {
     /// From feature level 6 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub profile: Option<Profile>,
+    /// Set if it admits a storage server instead of a node. From feature level 7 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub server: Option<InvitedServer>,
     /// The time and actor of the issue.
     pub created: Stamp,
     /// The time and actor of the last change.
     pub changed: Stamp,
 }
 
+/// The storage server that a token admits.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct InvitedServer {
+    pub destination: DestinationId,
+    /// `None` if the machine chooses its name.
+    pub name: Option<Name>,
+    /// The machine that used the token. If its join fails and leaves no record, it can use the token again.
+    pub used_by: Option<ServerGuid>,
+}
+
 impl JoinToken {
     pub fn has_expired(&self, now: Timestamp) -> bool {
         now >= self.expires_at
+    }
+
+    /// Whether a node or a storage server has used it.
+    pub fn is_used(&self) -> bool {
+        self.used_by.is_some() || self.server.as_ref().is_some_and(|server| server.used_by.is_some())
+    }
+
+    /// The storage server that was added with it.
+    pub fn added_server<'s>(&self, state: &'s State) -> Option<&'s Server> {
+        server::with_identity(state, self.server.as_ref()?.used_by?)
     }
 }
 
@@ -65,7 +93,11 @@ impl Row for JoinToken {
     }
 }
 
-impl Noun for JoinToken {}
+impl Noun for JoinToken {
+    fn place(&self, state: &State) -> Place {
+        self.server.as_ref().map_or(Place::FLEET, |server| Place::of_destination(state, server.destination))
+    }
+}
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
@@ -80,6 +112,8 @@ pub enum Command {
     Revoke { token: JoinTokenId },
     /// Issue a token that determines the name, site or vote of its node. From feature level 6 on.
     IssueWithProfile { secret: Hash, expires_at: Timestamp, profile: Profile<String> },
+    /// Issue a token for a storage server. From feature level 7 on.
+    IssueForServer { secret: Hash, expires_at: Timestamp, destination: DestinationId, name: Option<String> },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -104,6 +138,17 @@ pub enum Event {
     ProfileSet {
         token: JoinTokenId,
         profile: Profile,
+    },
+    /// It admits a storage server. From feature level 7 on.
+    DestinationSet {
+        token: JoinTokenId,
+        destination: DestinationId,
+        name: Option<Name>,
+    },
+    /// From feature level 7 on.
+    UsedByServer {
+        token: JoinTokenId,
+        by: ServerGuid,
     },
 }
 
@@ -131,12 +176,21 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
             draft.emit(Event::ProfileSet { token, profile }.into());
             Ok(reply)
         }
+        Command::IssueForServer { secret, expires_at, destination, name } => {
+            destination::existing(draft.state(), *destination)?;
+            let name = name.as_deref().map(|name| server::unused_name(draft.state(), name, None)).transpose()?;
+            let token = JoinTokenId(draft.state().next().join_token);
+            let reply = decide(draft, &Command::Issue { secret: *secret, expires_at: *expires_at })?;
+            draft.emit(Event::DestinationSet { token, destination: *destination, name }.into());
+            Ok(reply)
+        }
         Command::Revoke { token } => {
             let object = ObjectRef::from(*token);
-            let current = draft.state().join_tokens().get(*token).ok_or(Rejection::NotFound { object })?;
-            if let Some(by) = current.used_by {
-                let name = draft.state().name_of(by.into()).unwrap_or_default();
-                let blocker = Blocker { object: by.into(), name };
+            let state = draft.state();
+            let current = state.join_tokens().get(*token).ok_or(Rejection::NotFound { object })?;
+            let server = current.added_server(state).map(|server| ObjectRef::from(server.id));
+            if let Some(user) = current.used_by.map(ObjectRef::from).or(server) {
+                let blocker = Blocker { object: user, name: state.name_of(user).unwrap_or_default() };
                 return Err(Rejection::InUse { object, blockers: [blocker].into_iter().collect() });
             }
             draft.emit(Event::Revoked { token: *token }.into());
@@ -155,6 +209,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 expires_at: *expires_at,
                 used_by: None,
                 profile: None,
+                server: None,
                 created: stamp,
                 changed: stamp,
             });
@@ -166,6 +221,15 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         Event::ProfileSet { token, profile } => {
             state.tables.join_tokens.change(*token, |token| token.profile = Some(profile.clone()))
         }
+        Event::DestinationSet { token, destination, name } => state.tables.join_tokens.change(*token, |token| {
+            token.server = Some(InvitedServer { destination: *destination, name: name.clone(), used_by: None });
+        }),
+        Event::UsedByServer { token, by } => state.tables.join_tokens.change(*token, |token| {
+            if let Some(server) = &mut token.server {
+                server.used_by = Some(*by);
+            }
+            token.changed = stamp;
+        }),
         Event::Revoked { token } => state.tables.join_tokens.remove(*token),
     }
 }
@@ -173,26 +237,36 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
 impl NounCommand for Command {
     fn subject(&self) -> Option<ObjectRef> {
         match self {
-            Self::Issue { .. } | Self::IssueWithProfile { .. } => None,
+            Self::Issue { .. } | Self::IssueWithProfile { .. } | Self::IssueForServer { .. } => None,
             Self::Revoke { token } => Some((*token).into()),
         }
     }
 
-    fn required(&self, _: &State, _: Actor) -> Required {
-        match self {
-            Self::Issue { .. } | Self::IssueWithProfile { .. } | Self::Revoke { .. } => {
-                Required::permission(Permission::ClusterMemberInvite, Place::FLEET)
-            }
+    fn required(&self, state: &State, _: Actor) -> Required {
+        let destination = match self {
+            Self::Issue { .. } | Self::IssueWithProfile { .. } => None,
+            Self::IssueForServer { destination, .. } => Some(*destination),
+            Self::Revoke { token } => state.join_tokens().get(*token).and_then(|row| Some(row.server.as_ref()?.destination)),
+        };
+        match destination {
+            Some(destination) => Required::permission(Permission::ServerAdd, Place::of_destination(state, destination)),
+            None => Required::permission(Permission::ClusterMemberInvite, Place::FLEET),
         }
     }
 
     fn level(&self) -> Level {
-        if matches!(self, Self::IssueWithProfile { .. }) { Level::SIXTH } else { Level::FIRST }
+        match self {
+            Self::Issue { .. } | Self::Revoke { .. } => Level::FIRST,
+            Self::IssueWithProfile { .. } => Level::SIXTH,
+            Self::IssueForServer { .. } => Level::SEVENTH,
+        }
     }
 
     fn deadline_mut(&mut self) -> Option<&mut Timestamp> {
         match self {
-            Self::Issue { expires_at, .. } | Self::IssueWithProfile { expires_at, .. } => Some(expires_at),
+            Self::Issue { expires_at, .. }
+            | Self::IssueWithProfile { expires_at, .. }
+            | Self::IssueForServer { expires_at, .. } => Some(expires_at),
             Self::Revoke { .. } => None,
         }
     }
@@ -204,13 +278,25 @@ impl NounEvent for Event {
         Used => "join_token.used",
         Revoked => "join_token.revoked",
         ProfileSet => "join_token.profile_set",
+        DestinationSet => "join_token.destination_set",
+        UsedByServer => "join_token.used_by_server",
     }
 
     fn subject(&self) -> ObjectRef {
         match self {
-            Self::Issued { token, .. } | Self::Used { token, .. } | Self::Revoked { token } | Self::ProfileSet { token, .. } => {
-                (*token).into()
-            }
+            Self::Issued { token, .. }
+            | Self::Used { token, .. }
+            | Self::Revoked { token }
+            | Self::ProfileSet { token, .. }
+            | Self::DestinationSet { token, .. }
+            | Self::UsedByServer { token, .. } => (*token).into(),
+        }
+    }
+
+    fn place(&self, state: &State) -> Place {
+        match self {
+            Self::DestinationSet { destination, .. } => Place::of_destination(state, *destination),
+            _ => state.place_of(self.subject()),
         }
     }
 }
@@ -219,6 +305,7 @@ impl fmt::Display for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Issue { .. } | Self::IssueWithProfile { .. } => f.write_str("issue a join token"),
+            Self::IssueForServer { destination, .. } => write!(f, "issue a join token for a server of {destination}"),
             Self::Revoke { token } => write!(f, "revoke {token}"),
         }
     }
@@ -234,6 +321,12 @@ impl fmt::Display for Event {
                 name.iter().try_for_each(|name| write!(f, " “{name}”"))?;
                 site.iter().try_for_each(|site| write!(f, " at {site}"))
             }
+            Self::DestinationSet { token, destination, name } => {
+                write!(f, "{token} is for a storage server")?;
+                name.iter().try_for_each(|name| write!(f, " “{name}”"))?;
+                write!(f, " of {destination}")
+            }
+            Self::UsedByServer { token, by } => write!(f, "{token} used by the machine {by}"),
             Self::Revoked { token } => write!(f, "{token} revoked"),
         }
     }

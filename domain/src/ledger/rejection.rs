@@ -125,6 +125,18 @@ pub enum Rejection {
     JoinTokenExpired {
         token: JoinTokenId,
     },
+    /// Another machine has used the join token of a storage server. From feature level 7 on.
+    JoinTokenUsedByServer {
+        token: JoinTokenId,
+    },
+    /// An authority node has presented the join token of a storage server. From feature level 7 on.
+    JoinTokenForServer {
+        token: JoinTokenId,
+    },
+    /// A storage server has presented the join token of an authority node. From feature level 7 on.
+    JoinTokenForNode {
+        token: JoinTokenId,
+    },
     /// The data directory belongs, or belonged, to an authority node.
     StoreKnown {
         store: StoreId,
@@ -568,7 +580,11 @@ impl Rejection {
             Self::CredentialRevoked { actor } | Self::CredentialExpired { actor } => actor.token().map(ObjectRef::from),
             Self::RoleLocked { role } => Some((*role).into()),
             Self::UserDisabled { user } | Self::LastAdministrator { user } | Self::NotConfirmed { user } => Some((*user).into()),
-            Self::JoinTokenUsed { token, .. } | Self::JoinTokenExpired { token } => Some((*token).into()),
+            Self::JoinTokenUsed { token, .. }
+            | Self::JoinTokenExpired { token }
+            | Self::JoinTokenUsedByServer { token }
+            | Self::JoinTokenForServer { token }
+            | Self::JoinTokenForNode { token } => Some((*token).into()),
             Self::StoreKnown { node, .. } | Self::LastAuthorityNode { node } => Some((*node).into()),
             Self::OperationEnded { operation } | Self::NotCancellable { operation } => Some((*operation).into()),
             Self::ConnectionStringUsed { server }

@@ -38,7 +38,7 @@ use crate::{
 
 pub use index::with_identity;
 pub(crate) use index::{DestinationTotals, ServerIndex, ServerKey, with_key};
-pub(crate) use rules::{cancel_join, decide, online, record_device_address};
+pub(crate) use rules::{cancel_join, decide, online, record_device_address, unused_name};
 pub use stop_check::{PredictedAlert, StopCheck};
 pub use stopping::{Redundancy, StopEffect, usable_store_points};
 
@@ -344,6 +344,14 @@ pub enum Command {
     ReportProjection { server: ServerId, projection: ProjectionState },
     /// The leader reports whether its clock differs from those of the other machines. From feature level 5 on.
     ReportClock { server: ServerId, skewed: bool },
+    /// A machine adds itself with a join token instead of the master license key. From feature level 7 on.
+    Join {
+        /// The hash of the token's secret.
+        token: Hash,
+        /// Used unless the token has a name. Not validated yet.
+        name: String,
+        introduction: Introduction,
+    },
 }
 
 /// New values, not validated yet. `None` keeps the current value.

@@ -61,8 +61,11 @@ pub const LOSSES: [&str; 3] = ["losses.proposals.v1.bin", "losses.journal.v1.bin
 pub const FAILBACK: [&str; 3] = ["failback.proposals.v1.bin", "failback.journal.v1.bin", "failback.journal.v1.txt"];
 /// A history of restore points and of the lock, from [`Level::SEVENTH`](bursar_domain::Level::SEVENTH) on.
 pub const SAFEGUARDS: [&str; 3] = ["safeguards.proposals.v1.bin", "safeguards.journal.v1.bin", "safeguards.journal.v1.txt"];
+/// A storage server that joins with a token, from [`Level::SEVENTH`](bursar_domain::Level::SEVENTH) on.
+pub const SERVER_TOKENS: [&str; 3] =
+    ["server_tokens.proposals.v1.bin", "server_tokens.journal.v1.bin", "server_tokens.journal.v1.txt"];
 /// All histories, as (proposals, journal, summary).
-pub const HISTORIES: [[&str; 3]; 22] = [
+pub const HISTORIES: [[&str; 3]; 23] = [
     MIXED,
     FIRST_LEVEL,
     FREE_SPACE,
@@ -85,6 +88,7 @@ pub const HISTORIES: [[&str; 3]; 22] = [
     LOSSES,
     FAILBACK,
     SAFEGUARDS,
+    SERVER_TOKENS,
 ];
 
 /// The directory of the corpus.

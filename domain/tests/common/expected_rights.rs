@@ -4,7 +4,7 @@ use bursar_domain::{
     Actor, Command, DestinationId, Grant, ObjectRef, Scope, SiteId, State, alert, archive, archive_move, authority_node, cluster,
     destination, device, device_group,
     drain::{self, Storage},
-    identity_provider, mirror,
+    identity_provider, join_token, mirror,
     operation::{self, Task},
     release, release_key, repository, role, server, site, store_point, token,
     unknown_copy::{self, Adoption},
@@ -60,6 +60,14 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
         Command::AuthorityNode(authority_node::Command::Edit { .. } | authority_node::Command::Describe { .. })
         | Command::Site(site::Command::PreferForLeader { .. }) => ("cluster.member.edit", vec![FLEET]),
         Command::AuthorityNode(authority_node::Command::Remove { .. }) => ("cluster.member.remove", vec![FLEET]),
+        Command::JoinToken(join_token::Command::IssueForServer { destination, .. }) => {
+            ("storage.server.add", vec![of_destination(state, *destination)])
+        }
+        Command::JoinToken(join_token::Command::Revoke { token })
+            if let Some(server) = state.join_tokens().get(*token).and_then(|row| row.server.as_ref()) =>
+        {
+            ("storage.server.add", vec![of_destination(state, server.destination)])
+        }
         Command::JoinToken(_) => ("cluster.member.invite", vec![FLEET]),
         Command::Site(site::Command::Create { .. }) => ("site.add", vec![FLEET]),
         Command::Site(site::Command::Edit { site, .. }) => ("site.edit", vec![(Some(*site), None)]),

@@ -606,6 +606,15 @@ pub fn commands() -> Vec<Specimen> {
                 expires_at: LATER,
                 profile: authority_node::Profile { name: Some("fra-1".into()), site: Some(SITE), non_voting: true },
             }),
+        "join_token.issue_for_server": Command::JoinToken(join_token::Command::IssueForServer { .. }) =>
+            Command::JoinToken(join_token::Command::IssueForServer {
+                secret: Hash([3; 32]),
+                expires_at: LATER,
+                destination: DESTINATION,
+                name: Some("ark".into()),
+            }),
+        "server.join": Command::Server(server::Command::Join { .. }) =>
+            Command::Server(server::Command::Join { token: Hash([3; 32]), name: "ark".into(), introduction: fleet::introduction() }),
         "site.prefer_for_leader": Command::Site(site::Command::PreferForLeader { .. }) =>
             Command::Site(site::Command::PreferForLeader { sites: vec![SITE] }),
         "archive.issue_credential": Command::Archive(archive::Command::IssueCredential(_)) =>
@@ -1159,6 +1168,10 @@ pub fn events() -> Vec<Specimen> {
                 token: JOIN_TOKEN,
                 profile: authority_node::Profile { name: Some(name("fra-1")), site: Some(SITE), non_voting: true },
             }),
+        "join_token.destination_set": Event::JoinToken(join_token::Event::DestinationSet { .. }) =>
+            Event::JoinToken(join_token::Event::DestinationSet { token: JOIN_TOKEN, destination: DESTINATION, name: Some(name("ark")) }),
+        "join_token.used_by_server": Event::JoinToken(join_token::Event::UsedByServer { .. }) =>
+            Event::JoinToken(join_token::Event::UsedByServer { token: JOIN_TOKEN, by: fleet::introduction().facts.guid }),
         "site.leader_rank_set": Event::Site(site::Event::LeaderRankSet { .. }) =>
             Event::Site(site::Event::LeaderRankSet { site: SITE, rank: Some(1) }),
         "archive.repository_opened": Event::Archive(archive::Event::Repository { event: repository::Event::Opened { .. }, .. }) =>
@@ -1485,6 +1498,9 @@ pub fn rejections() -> Vec<Specimen> {
         "cannot_fail_back": Rejection::CannotFailBack { .. } =>
             Rejection::CannotFailBack { archive: ARCHIVE, obstacle: mirror::failback::Obstacle::NoSuccessor },
         "trash_locked": Rejection::TrashLocked { .. } => Rejection::TrashLocked { destination: DESTINATION, until: LATER },
+        "join_token_used_by_server": Rejection::JoinTokenUsedByServer { .. } => Rejection::JoinTokenUsedByServer { token: JOIN_TOKEN },
+        "join_token_for_server": Rejection::JoinTokenForServer { .. } => Rejection::JoinTokenForServer { token: JOIN_TOKEN },
+        "join_token_for_node": Rejection::JoinTokenForNode { .. } => Rejection::JoinTokenForNode { token: JOIN_TOKEN },
         "change_pending": Rejection::ChangePending { .. } => Rejection::ChangePending { archive: ARCHIVE },
         "failback_running": Rejection::FailbackRunning { .. } => Rejection::FailbackRunning { archive: ARCHIVE },
         "internal_error": Rejection::Internal => Rejection::Internal,
@@ -1829,6 +1845,14 @@ fn rows() -> Vec<Specimen> {
         "expiring": Token { expires_at: Some(_), .. } => token(Some(LATER)),
     };
     let join_tokens = family! { "join_token": JoinToken => JoinToken, |token| token, |token| token;
+        "of_server": JoinToken { server: Some(_), .. } => JoinToken {
+            server: Some(join_token::InvitedServer {
+                destination: DESTINATION,
+                name: Some(name("ark")),
+                used_by: Some(fleet::introduction().facts.guid),
+            }),
+            ..join_token(None)
+        },
         "unused": JoinToken { used_by: None, .. } => join_token(None),
         "used": JoinToken { used_by: Some(_), .. } => join_token(Some(NODE)),
     };
@@ -2071,5 +2095,14 @@ fn token(expires_at: Option<Timestamp>) -> Token {
 }
 
 fn join_token(used_by: Option<AuthorityNodeId>) -> JoinToken {
-    JoinToken { id: JOIN_TOKEN, secret: Hash([3; 32]), expires_at: LATER, used_by, profile: None, created: STAMP, changed: STAMP }
+    JoinToken {
+        id: JOIN_TOKEN,
+        secret: Hash([3; 32]),
+        expires_at: LATER,
+        used_by,
+        profile: None,
+        server: None,
+        created: STAMP,
+        changed: STAMP,
+    }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bursar_macros::boxed;
+use serde::{Serialize, de::DeserializeOwned};
 use tokio::time::timeout;
 
 use crate::frame::{FrameError, FrameReader, FrameWriter, frames};
@@ -180,6 +181,27 @@ impl JoinDialer {
             greet(address, stream, peer, &hello, self.frame_bytes_max.min(JOIN_FRAME_BYTES_MAX)).await
         };
         within(after, address, dialled).await
+    }
+
+    /// Sends one request to the node at `address`, and returns its response. `after` is the timeout of the whole exchange.
+    ///
+    /// # Errors
+    /// Why there is no response, with the address.
+    #[doc(hidden)]
+    pub async fn call<R: DeserializeOwned>(
+        &self,
+        address: &Address,
+        authority: Fingerprint,
+        request: &(impl Serialize + Sync),
+        after: Duration,
+    ) -> Result<R, String> {
+        let exchange = async {
+            let mut link = self.dial_pinned(address, authority, after).await.map_err(|error| error.to_string())?;
+            let disconnected = |error| format!("{address}: {error}");
+            link.writer.send(request).await.map_err(disconnected)?;
+            link.reader.receive().await.map_err(disconnected)
+        };
+        timeout(after, exchange).await.unwrap_or_else(|_elapsed| Err(format!("{address} did not answer in time")))
     }
 }
 

@@ -1,6 +1,6 @@
-//! Joining: an authority node calls a machine that is not a member yet.
+//! Joining: an authority node calls a machine that is not a member yet. A machine with a join token asks for that itself.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fmt};
 
 use bursar_domain::{AuthorityNodeId, ClusterId, Hash, ServerGuid, ServerId, Timestamp, server::ProgramFacts};
 use bursar_net::{Address, CertificateRequest};
@@ -72,4 +72,57 @@ pub struct Membership {
     pub certificate: String,
     /// The addresses of the authority nodes for storage servers.
     pub authority: BTreeMap<AuthorityNodeId, Address>,
+}
+
+/// A machine asks to be added as a storage server. It connects to the peer port of an authority node, without a certificate.
+#[doc(hidden)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct AdmissionRequest {
+    /// The secret of its join token.
+    pub token: String,
+    pub connection_string: String,
+}
+
+impl fmt::Debug for AdmissionRequest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("AdmissionRequest").finish_non_exhaustive()
+    }
+}
+
+/// The response to an [`AdmissionRequest`].
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum AdmissionResponse {
+    /// The ledger has the server. A [`JoinRequest::Adopt`] follows, or has arrived already.
+    Admitted(Admitted),
+    Refused(AdmissionRefusal),
+}
+
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Admitted {
+    pub name: String,
+    /// The name of its destination.
+    pub destination: String,
+    /// Problems that did not prevent the join, such as a blocked port.
+    pub warnings: Vec<String>,
+    /// Whether its first heartbeat has completed the join.
+    pub is_online: bool,
+}
+
+/// Why a machine with a join token was not admitted.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct AdmissionRefusal {
+    /// A stable error code.
+    pub code: String,
+    pub reason: String,
+    /// What to do next.
+    pub remedy: String,
+    /// Whether another node or a later attempt may succeed.
+    pub retryable: bool,
 }

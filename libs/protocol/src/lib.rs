@@ -17,7 +17,8 @@
 //! `Lane::Copy`. It forwards [`RepositoryRequest`]s on `Lane::Repository`, and sends
 //! [`MirrorRequest`]s to another destination on `Lane::Mirror`.
 //!
-//! A server whose certificate is refused sends a [`CertificateCheck`] on `Lane::Join`, without a certificate.
+//! A server whose certificate is refused sends a [`CertificateCheck`] on `Lane::Join`, without a certificate. A new machine sends
+//! its join token on that lane of the peer port.
 //! The check for cloned data directories is the same for both roles: see [`bursar_net::Instance`].
 //!
 //! Requests are sent by [`bursar_net::Caller`] and answered by [`bursar_net::answer`]. The client sets the timeout of each
@@ -46,7 +47,9 @@ pub use checks::{AuthorityRequest, AuthorityResponse, Examined, PathWarning};
 pub use cluster_keys::{MissingKey, all_cluster_keys_at, cluster_key_at};
 pub use feed::{FeedItem, Follow};
 pub use files::{FILE_PART_BYTES_MAX, FileRequest, FileResponse};
-pub use joining::{Introduced, JoinRequest, JoinResponse, Membership};
+pub use joining::{
+    AdmissionRefusal, AdmissionRequest, AdmissionResponse, Admitted, Introduced, JoinRequest, JoinResponse, Membership,
+};
 pub use mirrors::{Comparison, MirrorOperation, MirrorRequest, READ_OBJECTS_MAX};
 pub use probes::{MemberId, PROBE_REPORTS_MAX, PROBED_MAX, PortRole, ProbeOutcome, ProbeReport, Probed};
 pub use reports::{

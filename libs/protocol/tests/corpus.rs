@@ -22,13 +22,14 @@ use bursar_domain::{
 };
 use bursar_net::{Address, CertificateRequest, ClusterKey, Fingerprint, frame};
 use bursar_protocol::{
-    Access, ArchiveFate, ArchiveOperation, ArchivePage, ArchiveRefusalCode, ArchiveResponse, AssignedStep, Assignment,
-    AuthorityRequest, AuthorityResponse, ByteRange, Capacity, CertificateCheck, CertificateFiles, CertificateResponse,
-    Comparison, CopyOperation, CopyRequest, DeviceRequest, Examined, FeedItem, FileRequest, FileResponse, Follow, Heartbeat,
-    InstalledCertificate, Introduced, JoinRequest, JoinResponse, Leftover, LeftoverQuery, ListedArchive, Listing, MemberId,
-    Membership, MergeTerms, MirrorOperation, MirrorRequest, ObjectInfo, ObjectKey, ObjectKind, ObjectName, PathWarning, PortRole,
-    ProbeOutcome, ProbeReport, Probed, RepositoryOperation, RepositoryRequest, RepositorySecret, ServerRequest, ServerResponse,
-    SignedRelease, StatusUpdate, SurveyRecord, Ticket, TicketSigner,
+    Access, AdmissionRefusal, AdmissionRequest, AdmissionResponse, Admitted, ArchiveFate, ArchiveOperation, ArchivePage,
+    ArchiveRefusalCode, ArchiveResponse, AssignedStep, Assignment, AuthorityRequest, AuthorityResponse, ByteRange, Capacity,
+    CertificateCheck, CertificateFiles, CertificateResponse, Comparison, CopyOperation, CopyRequest, DeviceRequest, Examined,
+    FeedItem, FileRequest, FileResponse, Follow, Heartbeat, InstalledCertificate, Introduced, JoinRequest, JoinResponse,
+    Leftover, LeftoverQuery, ListedArchive, Listing, MemberId, Membership, MergeTerms, MirrorOperation, MirrorRequest,
+    ObjectInfo, ObjectKey, ObjectKind, ObjectName, PathWarning, PortRole, ProbeOutcome, ProbeReport, Probed, RepositoryOperation,
+    RepositoryRequest, RepositorySecret, ServerRequest, ServerResponse, SignedRelease, StatusUpdate, SurveyRecord, Ticket,
+    TicketSigner,
 };
 use serde::{Serialize, de::DeserializeOwned};
 use serde_bytes::ByteBuf;
@@ -175,6 +176,17 @@ fn samples() -> BTreeMap<&'static str, Sample> {
         "newcomer_answer.voided": JoinResponse::Voided => JoinResponse::Voided,
         "newcomer_answer.expired": JoinResponse::Expired => JoinResponse::Expired,
         "newcomer_answer.failed": JoinResponse::Failed { .. } => JoinResponse::Failed { detail: "no space".into() },
+    }
+    samples.insert("admission", sample(&AdmissionRequest { token: "s3cret".into(), connection_string: "bursar1.a.b".into() }));
+    every! { samples, AdmissionResponse:
+        "admission.admitted": AdmissionResponse::Admitted(_) =>
+            AdmissionResponse::Admitted(Admitted { name: "ark".into(), destination: "Main".into(), warnings: vec!["slow".into()], is_online: false }),
+        "admission.refused": AdmissionResponse::Refused(_) => AdmissionResponse::Refused(AdmissionRefusal {
+            code: "name_taken".into(),
+            reason: "it is taken".into(),
+            remedy: "Choose another.".into(),
+            retryable: false,
+        }),
     }
     samples.insert("follow", sample(&Follow { since: Some(cursor(70_000)), schema: 1 }));
     every! { samples, FeedItem:

@@ -25,7 +25,7 @@ pub enum Sequel {
     AbandonedDisk { choice: u64 },
     /// Operators try to empty the trash of a repository under the lock. Then they deactivate its device, and purge it.
     PurgedRepository,
-    /// A new storage server is added with wrong and outdated connection strings, and never joins.
+    /// A new storage server is added with wrong and outdated connection strings, and never joins. Others use join tokens.
     StrayServer,
     /// New authority nodes use revoked and used join tokens. One is admitted, but never starts.
     StrayNodes,

@@ -61,6 +61,13 @@ fn repository_heals_after_the_loss_of_a_pack() {
 }
 
 #[test]
+fn join_token_admits_one_server() {
+    let (output, trace_file) = replay("server-token", &plan_with(vec![Sequel::StrayServer]));
+    assert!(output.succeeded, "{}", output.error);
+    assert_eq!(fs::read_to_string(trace_file).unwrap().matches(" problem join_token_used_by_server").count(), 1);
+}
+
+#[test]
 fn devices_outlast_a_change_of_the_address() {
     let (output, trace_file) = replay("new-address", &plan_with(vec![Sequel::NewAddress]));
     assert!(output.succeeded, "{}", output.error);

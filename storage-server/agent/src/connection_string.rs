@@ -28,17 +28,29 @@ pub fn issue(
     clock: &dyn WallClock,
     entropy: &dyn Entropy,
 ) -> Result<Issued, DirectoryError> {
+    issue_with_secret(directory, program, clock, random_secret(entropy))
+}
+
+pub(crate) fn random_secret(entropy: &dyn Entropy) -> Secret {
+    Secret::new(hex::encode(&entropy.array::<32>()))
+}
+
+pub(crate) fn issue_with_secret(
+    directory: &DataDirectory,
+    program: &ProgramFacts,
+    clock: &dyn WallClock,
+    secret: Secret,
+) -> Result<Issued, DirectoryError> {
     let _lock = directory.lock_connection_string()?;
     let server = directory.server()?;
     directory.require_not_member()?;
-    let issued = Issued::new(&server, program, clock, entropy);
+    let issued = Issued::new(&server, program, clock, secret);
     directory.write_connection_string(&ValidConnectionString::of(&issued.says))?;
     Ok(issued)
 }
 
 impl Issued {
-    /// Creates a string for `server` with a new secret.
-    pub(crate) fn new(server: &Server, program: &ProgramFacts, clock: &dyn WallClock, entropy: &dyn Entropy) -> Self {
+    pub(crate) fn new(server: &Server, program: &ProgramFacts, clock: &dyn WallClock, secret: Secret) -> Self {
         let Server { identity, settings, key, certificate, .. } = server;
         let issued_at = Timestamp(clock.now_unix_ms());
         let ProgramFacts { version, platform, .. } = program.clone();
@@ -53,7 +65,7 @@ impl Issued {
             version,
             public_key: key.public_key(),
             certificate: certificate.fingerprint(),
-            secret: Secret::new(hex::encode(&entropy.array::<32>())),
+            secret,
             issued_at,
             expires_at: issued_at.plus_ms(LIFETIME_MS),
             license: identity.license.clone(),

@@ -186,6 +186,11 @@ impl DataDirectory {
         Ok(read_settings(&*self.base.files, &self.base.root)?)
     }
 
+    /// Replaces the settings file. The caller must hold the [`lock`](Self::lock).
+    pub(crate) fn write_settings(&self, settings: &Settings) -> Result<(), DirectoryError> {
+        Ok(write_settings(&*self.base.files, &self.base.root, settings)?)
+    }
+
     /// The valid connection string, if there is one.
     pub fn valid_connection_string(&self) -> Result<Option<ValidConnectionString>, DirectoryError> {
         let is_present = self.base.contains(CONNECTION_STRING_FILE)?;

@@ -10,7 +10,7 @@ use bursar_net::{
 use bursar_wire::connection_string::license_subject;
 
 use crate::{
-    connection_string::Issued,
+    connection_string::{Issued, random_secret},
     directory::{DataDirectory, DirectoryError, Server},
     identity::Identity,
     settings::{Settings, SettingsFault},
@@ -57,7 +57,7 @@ pub fn init(options: InitOptions<'_>) -> Result<Issued, InitError> {
     let license = license_key.prove(&license_subject(guid, &key.public_key()));
     let identity = Identity { guid, store, certificate: certificate.fingerprint(), license };
     let server = Server { identity, settings, upgrades: UpgradeSettings::default(), key, certificate };
-    let issued = Issued::new(&server, program, clock, entropy);
+    let issued = Issued::new(&server, program, clock, random_secret(entropy));
     directory.write(&server, &ValidConnectionString::of(&issued.says))?;
     Ok(issued)
 }

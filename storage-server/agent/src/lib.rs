@@ -2,7 +2,8 @@
 //!
 //! [`init`] initialises a machine as a storage server: an empty [`DataDirectory`] gets an identity, a private key, a self-signed
 //! certificate and a proof made with the fleet's master license key. The result is a connection string, which an operator enters
-//! at the authority. [`issue`] creates a new one and revokes the old one.
+//! at the authority. [`issue`] creates a new one and revokes the old one. With a join token, the machine submits the string
+//! itself, and needs no license key.
 //!
 //! A running server is a [`JoiningServer`] until the authority adopts it: it answers clients that know its connection string. The
 //! adoption writes its [`Membership`] to the data directory. As a [`Member`] it follows the authority's events, creates and
@@ -31,6 +32,7 @@ mod settings;
 mod store_points;
 mod tasks;
 mod tcp_probe;
+mod token_join;
 mod valid_connection_string;
 
 pub use connection_string::{Issued, issue};
@@ -46,4 +48,6 @@ pub use projection_file::{PROJECTION_BYTES_MAX, ProjectionFile, ProjectionFileEr
 pub use settings::{Advertised, AuthoritySettings, Listen, ScrubSettings, Settings, SettingsFault};
 pub use store_points::{CreatedStorePointsError, StorePointLocation};
 pub use tasks::TaskStopped;
+#[doc(hidden)]
+pub use token_join::{Admitted, Joined, TokenJoin, TokenJoinError};
 pub use valid_connection_string::{ConnectionStringRefusal, ValidConnectionString};

@@ -8,4 +8,6 @@ mod run;
 mod setup;
 
 pub use run::{RunError, run, run_command};
+#[doc(hidden)]
+pub use setup::join;
 pub use setup::{StorageServerError, issue, make};

@@ -146,7 +146,7 @@ async fn serve(
 }
 
 /// The part of the world that the agent uses, with the programs of the machine.
-fn environment(world: &World, programs: Arc<dyn Programs>) -> Environment {
+pub(crate) fn environment(world: &World, programs: Arc<dyn Programs>) -> Environment {
     Environment {
         program: world.program.clone(),
         programs,

@@ -1,10 +1,13 @@
-//! Initialises a storage server, and issues its connection strings.
+//! Initialises a storage server, issues its connection strings, and joins it with a token.
 
-use std::{path::Path, sync::Arc};
+use std::{path::Path, sync::Arc, time::Duration};
 
-use bursar_agent::{DataDirectory, DirectoryError, InitError, InitOptions, Issued, Settings};
+use bursar_agent::{DataDirectory, DirectoryError, InitError, InitOptions, Issued, Joined, Settings, TokenJoin, TokenJoinError};
 use bursar_host::{World, license::LicenseFileError};
 use bursar_net::{MasterLicenseKey, SettingsError};
+use bursar_wire::invitation::Invitation;
+
+use crate::run::environment;
 
 /// Why a storage server could not be initialised, or its connection string not be issued.
 #[derive(Debug, thiserror::Error)]
@@ -46,4 +49,18 @@ pub fn make(
 pub fn issue(world: &World, directory: &Path) -> Result<Issued, StorageServerError> {
     let directory = DataDirectory::open(Arc::clone(&world.files), directory)?;
     Ok(bursar_agent::issue(&directory, &world.program, &*world.clock, &*world.entropy)?)
+}
+
+/// Initialises a storage server if necessary, and adds it to the fleet with a join token.
+pub async fn join(
+    world: &World,
+    directory: &Path,
+    settings: Settings,
+    invitation: &Invitation,
+    timeout: Duration,
+) -> Result<Joined, TokenJoinError> {
+    let environment = environment(world, world.installer.programs(directory));
+    let files = Arc::clone(&world.files);
+    let transport = Arc::clone(&world.transport);
+    TokenJoin { directory, settings, invitation, timeout, files, transport, environment }.run().await
 }

@@ -36,10 +36,10 @@ impl Manual {
             match info.split_once(' ').unwrap_or((&info, "")) {
                 ("text", "") => {}
                 ("sh", "") => commands(&block).for_each(|line| self.run(line)),
-                ("json", name) if !name.is_empty() => {
+                ("json" | "toml", name) if !name.is_empty() => {
                     fs::write(self.folder.join(name), self.adapt(&block)).expect("the file is written");
                 }
-                _ => panic!("only commands, text and JSON files with a name are supported:\n```{info}\n{block}"),
+                _ => panic!("only commands, text and files with a name are supported:\n```{info}\n{block}"),
             }
         }
     }

@@ -8,6 +8,7 @@ pub mod disturbance;
 pub mod durable;
 pub mod history;
 pub mod leftovers;
+pub mod machines;
 pub mod manual;
 pub mod measurement;
 pub mod members;

@@ -38,6 +38,19 @@ impl Shell {
         String::from_utf8(output.stdout).expect("the program prints text")
     }
 
+    /// The standard error of a command line, which must end with this exit code.
+    pub fn errors_of(&self, code: i32, line: &str) -> String {
+        let output = self.run(line);
+        assert_eq!(output.status.code(), Some(code), "`{line}`: {}", stderr_of(&output));
+        stderr_of(&output)
+    }
+
+    /// Asserts that a command line ends with this exit code, and that its standard error has these texts.
+    pub fn assert_fails(&self, code: i32, line: &str, texts: &[&str]) {
+        let errors = self.errors_of(code, line);
+        assert!(texts.iter().all(|text| errors.contains(text)), "`{line}` must say {texts:?}: {errors}");
+    }
+
     /// Starts a command line in the background. Its output goes to the file `name`.
     pub fn start(&self, line: &str, name: &str) -> Background {
         Background::start_with_empty_log(&mut self.command(&format!("exec {line}")), &self.folder.join(name))

@@ -1,7 +1,7 @@
 //! The cluster: authority nodes, join tokens, leadership, feature level and provider.
 
 use bursar_domain::{
-    AuthorityNodeId, Command, Hash, JoinTokenId, Level, SiteId, State, Timestamp,
+    AuthorityNodeId, Command, DestinationId, Hash, JoinTokenId, Level, SiteId, State, Timestamp,
     authority_node::{self, AuthorityNode, Intent, Profile},
     cluster::{self, installed::candidate},
     join_token, site,
@@ -179,12 +179,7 @@ pub struct InviteMember {
 impl InviteMember {
     /// `secret` is the hash of the new join token's secret.
     pub fn command(self, secret: Hash, now: Timestamp) -> Result<Command, FieldError> {
-        let seconds = self.expires_in_seconds.unwrap_or(INVITATION_SECONDS);
-        if !(INVITATION_SECONDS_MIN..=INVITATION_SECONDS_MAX).contains(&seconds) {
-            let range = format!("must be from {INVITATION_SECONDS_MIN} to {INVITATION_SECONDS_MAX} seconds");
-            return Err(FieldError::new("/expires_in_seconds", range));
-        }
-        let expires_at = now.plus_ms(seconds * 1_000);
+        let expires_at = invitation_expiry(self.expires_in_seconds, now)?;
         let profile = Profile { name: self.name, site: self.site.map(SiteId), non_voting: self.non_voting == Some(true) };
         Ok(Command::JoinToken(match profile == Profile::default() {
             true => join_token::Command::Issue { secret, expires_at },
@@ -193,12 +188,44 @@ impl InviteMember {
     }
 }
 
+/// A request for a join token that admits a storage server.
+#[omit_none(refuse_null)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct InviteServer {
+    /// ID of the new server's destination.
+    pub destination: u64,
+    /// Name of the new server: 1 to 128 characters, unique among the servers. By default, the machine chooses it.
+    pub name: Option<String>,
+    /// Lifetime in seconds: 60 to 2,592,000 (30 days), by default 86,400 (one day). The join token cannot expire later than the
+    /// token that issues it.
+    pub expires_in_seconds: Option<u64>,
+}
+
+impl InviteServer {
+    /// `secret` is the hash of the new join token's secret.
+    pub fn command(self, secret: Hash, now: Timestamp) -> Result<Command, FieldError> {
+        let expires_at = invitation_expiry(self.expires_in_seconds, now)?;
+        let destination = DestinationId(self.destination);
+        Ok(join_token::Command::IssueForServer { secret, expires_at, destination, name: self.name }.into())
+    }
+}
+
+fn invitation_expiry(seconds: Option<u64>, now: Timestamp) -> Result<Timestamp, FieldError> {
+    let seconds = seconds.unwrap_or(INVITATION_SECONDS);
+    if !(INVITATION_SECONDS_MIN..=INVITATION_SECONDS_MAX).contains(&seconds) {
+        let range = format!("must be from {INVITATION_SECONDS_MIN} to {INVITATION_SECONDS_MAX} seconds");
+        return Err(FieldError::new("/expires_in_seconds", range));
+    }
+    Ok(now.plus_ms(seconds * 1_000))
+}
+
 /// A new join token. This is the only response that contains its text.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct IssuedInvitation {
     /// ID of the join token.
     pub id: u64,
-    /// Join token for `bursar authority join` on the new machine. It can be used once and is shown only once.
+    /// Join token for `bursar authority join` or `bursar storage-server join` on the new machine. It can be used once and is shown only once.
     pub join_token: Secret,
     /// Expiry time of the join token, RFC 3339 in UTC.
     pub expires_at: String,
@@ -210,14 +237,14 @@ impl IssuedInvitation {
     }
 }
 
-/// A join token for an authority node, without its text.
+/// A join token, without its text.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Invitation {
     /// ID of the join token.
     pub id: u64,
     /// Expiry time of the join token, RFC 3339 in UTC.
     pub expires_at: String,
-    /// ID of the authority node that used the join token; null if unused.
+    /// ID of the authority node that used the join token; null if no node has.
     pub used_by: Option<u64>,
     /// When and by whom the join token was issued.
     pub created: Stamp,
@@ -234,6 +261,36 @@ impl Invitation {
             created: Stamp::of(state, token.created),
             changed: Stamp::of(state, token.changed),
         }
+    }
+}
+
+/// A join token for an authority node or a storage server, without its text.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct InvitationDetails {
+    #[serde(flatten)]
+    pub invitation: Invitation,
+    /// The destination, if the join token admits a storage server; otherwise absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub destination: Option<NamedObject>,
+    /// The storage server that was added with the join token; otherwise absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub server: Option<NamedObject>,
+}
+
+impl InvitationDetails {
+    pub fn of(state: &State, token: &join_token::JoinToken) -> Self {
+        Self {
+            invitation: Invitation::of(state, token),
+            destination: token.server.as_ref().map(|server| NamedObject::of(state, server.destination.into())),
+            server: token.added_server(state).map(|server| NamedObject::of(state, server.id.into())),
+        }
+    }
+
+    pub fn is_used(&self) -> bool {
+        self.invitation.used_by.is_some() || self.server.is_some()
     }
 }
 

@@ -1,5 +1,5 @@
-//! The join token of an authority node: a single line with everything that a new machine needs to find and authenticate the
-//! cluster, and to join it.
+//! The join token of an authority node or a storage server: a single line with everything that a new machine needs to find and
+//! authenticate the cluster, and to join it.
 //!
 //! ```text
 //! bursar-join1.<base64url of JSON>.<first 8 hexadecimal digits of the BLAKE3 hash of the middle part>
@@ -18,6 +18,9 @@ use serde::{Deserialize, Serialize};
 /// The command that uses a join token on the new machine, with placeholders.
 pub const JOIN_COMMAND: &str =
     "bursar authority join --dir DIRECTORY --token-file FILE --peer-address HOST:4283 --api-address HOST:4285";
+
+/// Like [`JOIN_COMMAND`], for a storage server that was installed from the package.
+pub const SERVER_JOIN_COMMAND: &str = "bursar storage-server join --token-file FILE";
 
 const PREFIX: &str = "bursar-join1";
 const CHECK_DIGITS: usize = 8;
@@ -41,11 +44,14 @@ pub struct Invitation {
 pub enum InvitationError {
     /// The text is not a join token.
     #[error(
-        "not a join token: it must start with {PREFIX}. and have three parts. Copy the complete line from `bursar cluster invite`"
+        "not a join token: it must start with {PREFIX}. and have three parts. Copy the complete line from `bursar cluster invite` or \
+         `bursar server invite`"
     )]
     Shape,
     /// The join token is truncated or has a typing error.
-    #[error("the join token is truncated or mistyped. Copy the complete line from `bursar cluster invite`")]
+    #[error(
+        "the join token is truncated or mistyped. Copy the complete line from `bursar cluster invite` or `bursar server invite`"
+    )]
     Damaged,
 }
 

@@ -245,7 +245,8 @@ pub fn replace(server: ServerId, connection_string: &ConnectionString, supported
 }
 
 /// The part of a connection string that the ledger stores.
-fn introduction(connection_string: &ConnectionString, supported: Level) -> Introduction {
+#[doc(hidden)]
+pub fn introduction(connection_string: &ConnectionString, supported: Level) -> Introduction {
     Introduction {
         facts: Facts {
             guid: connection_string.guid,

@@ -1,19 +1,23 @@
 //! The join lane: admits machines that present a join token instead of a certificate.
 
+mod servers;
+
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use bursar_domain::{
-    Actor, AuthorityNodeId, ClusterId, Command, Effect, Hash, ObjectRef, Proposal, Rejection, RequestId, State, Submission,
+    Actor, AuthorityNodeId, ClusterId, Command, Effect, Hash, ObjectRef, Proposal, Rejection, Reply, RequestId, State,
+    Submission,
     authority_node::{self, AuthorityNode, Intent},
     decide,
+    server::ProgramFacts,
 };
-use bursar_fleet::{IssueError, Issuer};
+use bursar_fleet::{Fleet, IssueError, Issuer};
 use bursar_net::{
     Address, AddressError, CertificateError, CertificateRequest, FrameReader, FrameWriter, Hello, Lane, LaneHandler, Member,
-    SealError, SubjectName,
+    SealError, SubjectName, frame,
 };
-use bursar_protocol::all_cluster_keys_at;
+use bursar_protocol::{AdmissionRefusal, AdmissionRequest, all_cluster_keys_at};
 use bursar_raft::{Consistency, Node, ReadError, SubmitError, net_store};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout};
@@ -103,6 +107,9 @@ impl LaneHandler for Lanes {
 pub(crate) struct JoinHandler {
     pub node: Node,
     pub issuer: Issuer,
+    pub fleet: Fleet,
+    /// The running program.
+    pub program: ProgramFacts,
 }
 
 /// Why a machine was not admitted.
@@ -128,23 +135,33 @@ enum Refusal {
 
 impl JoinHandler {
     async fn serve(&self, hello: &Hello, mut reader: FrameReader, mut writer: FrameWriter) {
-        let join_request = match timeout(REQUEST_TIMEOUT, reader.receive::<NodeJoinRequest>()).await {
-            Ok(Ok(join_request)) => join_request,
+        let request = match timeout(REQUEST_TIMEOUT, reader.receive_raw()).await {
+            Ok(Ok(request)) => request,
             Ok(Err(error)) => return warn!(%error, "invalid join request"),
             Err(_elapsed) => return warn!("no join request in time"),
         };
-        let response = match self.admit(hello, join_request).await {
+        // The two kinds of request have different fields.
+        let sent = match (frame::decode::<NodeJoinRequest>(&request), frame::decode::<AdmissionRequest>(&request)) {
+            (Ok(request), _) => writer.send(&self.respond_to_node(hello, request).await).await,
+            (_, Ok(request)) => writer.send(&self.respond_to_server(&request).await).await,
+            (Err(error), Err(_)) => return warn!(%error, "invalid join request"),
+        };
+        if let Err(error) = sent {
+            warn!(%error, "cannot send the join response, the machine will retry");
+        }
+    }
+
+    async fn respond_to_node(&self, hello: &Hello, join_request: NodeJoinRequest) -> NodeJoinResponse {
+        match self.admit(hello, join_request).await {
             Ok(welcome) => {
                 info!(node = %welcome.node, "authority node joined");
                 NodeJoinResponse::Welcome(Box::new(welcome))
             }
             Err(refusal) => {
                 warn!(%refusal, "join request rejected");
-                refusal.into_response()
+                let AdmissionRefusal { code, reason, remedy, retryable } = refusal.into();
+                NodeJoinResponse::Refused { code, reason, remedy, retryable }
             }
-        };
-        if let Err(error) = writer.send(&response).await {
-            warn!(%error, "cannot send the join response, the machine will retry");
         }
     }
 
@@ -154,29 +171,37 @@ impl JoinHandler {
             return Err(Refusal::StoreMismatch);
         }
         let public_key = Hash::of(&certificate_request.public_key()?);
-        let attempt = Hash(self.issuer.entropy.array());
         let admit = authority_node::Command::Admit { secret: Hash::of(secret.as_bytes()), public_key, facts };
-        let submission = Submission {
+        let submission = self.submission(admit.into());
+        let deadline = Instant::now() + DECISION_TIMEOUT;
+        let mut reply = self.dry_run(&submission, deadline).await?;
+        if reply.effect != Effect::Unchanged {
+            reply = self.node.submit(submission, deadline).await?.outcome.map_err(Refusal::Rejected)?;
+        }
+        bursar_net::point!("join.decided");
+        let ObjectRef::AuthorityNode(node) = reply.object else { unreachable!("an admission results in a node") };
+        self.welcome(&self.node.latest(), node, public_key, &certificate_request)
+    }
+
+    fn submission(&self, command: Command) -> Submission {
+        let attempt = Hash(self.issuer.entropy.array());
+        Submission {
             actor: Actor::Joiner,
             // A new id for each attempt, so that current rules apply and no earlier response is repeated.
             request: RequestId::minted(&format!("join-{attempt}")).expect("an id of visible characters"),
             fingerprint: attempt,
             expected: None,
             planned_on: None,
-            command: Command::AuthorityNode(admit),
-        };
-        let deadline = Instant::now() + DECISION_TIMEOUT;
-        let state = self.node.read(Consistency::Linearizable, None, deadline).await?;
-        let proposal = Proposal { time: self.node.time().ledger, submission };
-        // The caller has no credentials yet. Only requests that would succeed are proposed, so that guessed tokens cannot fill
-        // the log.
-        let mut reply = decide(&state, &proposal).outcome.map_err(Refusal::Rejected)?;
-        if reply.effect != Effect::Unchanged {
-            reply = self.node.submit(proposal.submission, deadline).await?.outcome.map_err(Refusal::Rejected)?;
+            command,
         }
-        bursar_net::point!("join.decided");
-        let ObjectRef::AuthorityNode(node) = reply.object else { unreachable!("an admission results in a node") };
-        self.welcome(&self.node.latest(), node, public_key, &certificate_request)
+    }
+
+    /// The caller has no credentials yet. Only requests that would succeed are proposed, so that guessed tokens cannot fill the
+    /// log.
+    async fn dry_run(&self, submission: &Submission, deadline: Instant) -> Result<Reply, Refusal> {
+        let state = self.node.read(Consistency::Linearizable, None, deadline).await?;
+        let proposal = Proposal { time: self.node.time().ledger, submission: submission.clone() };
+        decide(&state, &proposal).outcome.map_err(Refusal::Rejected)
     }
 
     fn welcome(
@@ -217,20 +242,24 @@ impl From<IssueError> for Refusal {
     }
 }
 
-impl Refusal {
-    fn into_response(self) -> NodeJoinResponse {
-        let reason = self.to_string();
-        let (code, remedy, retryable) = match self {
-            Self::Rejected(rejection) => (rejection.code(), rejection.remedy(), false),
-            Self::NotSubmitted(_) | Self::NotRead(_) => ("unavailable", "Try again once the authority has a quorum.", true),
-            Self::StoreMismatch => ("store_mismatch", "Report this as a bug of the joining program.", false),
-            Self::Unseal(_) => ("cluster_key_wrong", "Compare cluster.key with the other nodes and restore the right one.", true),
+impl From<Refusal> for AdmissionRefusal {
+    fn from(refusal: Refusal) -> Self {
+        let reason = refusal.to_string();
+        let (code, remedy, retryable) = match refusal {
+            Refusal::Rejected(rejection) => (rejection.code(), rejection.remedy(), false),
+            Refusal::NotSubmitted(_) | Refusal::NotRead(_) => ("unavailable", "Try again once the authority has a quorum.", true),
+            Refusal::StoreMismatch => ("store_mismatch", "Report this as a bug of the joining program.", false),
+            Refusal::Unseal(_) => {
+                ("cluster_key_wrong", "Compare cluster.key with the other nodes and restore the right one.", true)
+            }
             // Either this node has not applied its own decision yet, or the joining node was removed meanwhile.
-            Self::NotJoining(_) => ("not_joining", "Try again. The response then says whether the token is still valid.", true),
-            Self::Certificate(_) | Self::ApiAddress(_) => {
+            Refusal::NotJoining(_) => {
+                ("not_joining", "Try again. The response then says whether the token is still valid.", true)
+            }
+            Refusal::Certificate(_) | Refusal::ApiAddress(_) => {
                 ("certificate_refused", "Check the advertised API address, then join with a new token.", false)
             }
         };
-        NodeJoinResponse::Refused { code: code.into(), reason, remedy: remedy.into(), retryable }
+        Self { code: code.into(), reason, remedy: remedy.into(), retryable }
     }
 }

@@ -5,10 +5,10 @@ use std::{path::Path, sync::Arc, time::Duration};
 use bursar_domain::{AuthorityNodeId, authority_node::Facts};
 use bursar_host::World;
 use bursar_macros::boxed;
-use bursar_net::{Address, CertificateError, ClusterKey, DialError, FrameError, JoinDialer, SealError};
+use bursar_net::{Address, CertificateError, ClusterKey, JoinDialer, SealError};
 use bursar_raft::net_store;
 use bursar_wire::invitation::Invitation;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use super::init::facts;
 use crate::{
@@ -84,7 +84,7 @@ pub async fn join(joining: Joining<'_>) -> Result<AuthorityNodeId, JoinError> {
                     return Err(JoinError::Refused { code, reason, remedy });
                 }
                 Ok(NodeJoinResponse::Refused { reason, .. }) => attempts.push(format!("{address}: {reason}")),
-                Err(attempt) => attempts.push(attempt.to_string()),
+                Err(attempt) => attempts.push(attempt),
             }
         }
         if Instant::now() + RETRY_DELAY >= deadline {
@@ -94,22 +94,11 @@ pub async fn join(joining: Joining<'_>) -> Result<AuthorityNodeId, JoinError> {
     }
 }
 
-/// Why a request to one node failed.
-#[derive(Debug, thiserror::Error)]
-enum AttemptError {
-    #[error(transparent)]
-    Dial(#[from] DialError),
-    #[error("{0}: {1}")]
-    Disconnected(Address, FrameError),
-    #[error("{0} did not answer in time")]
-    Timeout(Address),
-}
-
 async fn send_request(
     joining: &Joining<'_>,
     address: &Address,
     joiner: &Joiner,
-) -> Result<Result<NodeJoinResponse, AttemptError>, CertificateError> {
+) -> Result<Result<NodeJoinResponse, String>, CertificateError> {
     let request = NodeJoinRequest {
         secret: joining.invitation.secret.clone(),
         // The node may run an older version, or the cluster have a lower level. The node announces its platform when it runs.
@@ -122,13 +111,7 @@ async fn send_request(
         store: net_store(joiner.store),
         frame_bytes_max: FRAME_BYTES_MAX,
     };
-    let exchange = async {
-        let mut link = dialer.dial_pinned(address, joining.invitation.certificate_authority, RESPONSE_TIMEOUT).await?;
-        let disconnected = |error| AttemptError::Disconnected(address.clone(), error);
-        link.writer.send(&request).await.map_err(disconnected)?;
-        link.reader.receive::<NodeJoinResponse>().await.map_err(disconnected)
-    };
-    Ok(timeout(RESPONSE_TIMEOUT, exchange).await.unwrap_or_else(|_elapsed| Err(AttemptError::Timeout(address.clone()))))
+    Ok(dialer.call(address, joining.invitation.certificate_authority, &request, RESPONSE_TIMEOUT).await)
 }
 
 fn write_node(

@@ -5,6 +5,7 @@ mod watchdog;
 
 use std::{
     convert::Infallible,
+    io,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -52,7 +53,12 @@ pub(crate) struct ScheduledBackups<'w> {
 #[derive(Debug, thiserror::Error)]
 enum BackupError {
     #[error(transparent)]
-    File(#[from] FileError),
+    File(FileError),
+    #[error(
+        "{0} is read-only for this node: under systemd, add `ReadWritePaths=-{0}` with `systemctl edit bursar-authority`, and \
+         restart it; otherwise mount it for writing"
+    )]
+    ReadOnly(String),
     #[error("{} does not exist on this node: create it on every node", .0.display())]
     NoDirectory(PathBuf),
     #[error("{0} is in /etc/fstab, but is not mounted on this node: mount it")]
@@ -71,6 +77,17 @@ enum BackupError {
     Lost(#[from] JobLost),
     #[error(transparent)]
     Key(#[from] MissingKey),
+}
+
+impl From<FileError> for BackupError {
+    fn from(error: FileError) -> Self {
+        match error {
+            FileError::Io { path, source, .. } if source.kind() == io::ErrorKind::ReadOnlyFilesystem => {
+                Self::ReadOnly(path.parent().unwrap_or(&path).display().to_string())
+            }
+            error => Self::File(error),
+        }
+    }
 }
 
 impl<'w> ScheduledBackups<'w> {

@@ -2,7 +2,7 @@
 
 mod export;
 mod kinds;
-mod settings;
+pub(super) mod settings;
 mod show;
 
 use bursar_wire::{

@@ -5,6 +5,7 @@ mod copies;
 mod export;
 pub(super) mod failback;
 mod get;
+mod import;
 pub(super) mod lookup;
 mod loss;
 mod objects;
@@ -45,6 +46,7 @@ use copies::{Adopt, Copies};
 use export::Export;
 use failback::FailBackArchive;
 use get::Get;
+use import::Import;
 use lookup::{ArchiveReference, mirror_filter};
 use loss::AcceptLoss;
 use objects::Delete;
@@ -93,6 +95,8 @@ pub enum ArchiveCommand {
     AcceptLoss(AcceptLoss),
     /// Turn the directory of an archive on a disk into a local restic repository
     Export(Export),
+    /// Copy an existing restic repository into the archive of a device, without its password
+    Import(Import),
     /// Save a ticket, which gives access to an archive for 15 minutes, also without an authority node
     Ticket(SaveTicket),
     /// Move an archive to another store point of its destination
@@ -165,7 +169,7 @@ impl ArchiveCommand {
                 let effect = if answer.status == 201 { "created" } else { "unchanged: found" };
                 session.show_changed::<Archive>(&answer, options.dry_run, effect)
             }
-            Self::Object(_) | Self::Export(_) => unreachable!("it opens its own session, if it needs one"),
+            Self::Object(_) | Self::Export(_) | Self::Import(_) => unreachable!("it opens its own session, if it needs one"),
             Self::Repository(command) => command.run(session).await,
             Self::AcceptLoss(accept) => accept.run(session).await,
             Self::Copies(copies) => copies.run(session).await,

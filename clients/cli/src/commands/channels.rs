@@ -260,7 +260,7 @@ fn missing_option(new: &ChannelValues) -> Option<&'static str> {
 }
 
 /// White space is removed from secrets, which would change a phrase.
-fn read_signing_secret(path: &Path) -> Result<Secret, Failure> {
+pub(super) fn read_signing_secret(path: &Path) -> Result<Secret, Failure> {
     let secret = read_secret(path)?;
     if !secret.expose().starts_with("whsec_") && read_private_text(path)?.lines().any(|line| line.trim().contains(' ')) {
         return Err(Failure::usage(format!("The secret in {} must not contain spaces.", path.display()), Next::Help));
@@ -268,7 +268,7 @@ fn read_signing_secret(path: &Path) -> Result<Secret, Failure> {
     Ok(secret)
 }
 
-fn read_authorization(path: &Path) -> Result<Password, Failure> {
+pub(super) fn read_authorization(path: &Path) -> Result<Password, Failure> {
     match read_private_text(path)?.trim() {
         "" => Err(Failure::usage(format!("{} is empty; it must contain the value of the header.", path.display()), Next::Help)),
         value => Ok(Password::new(&value.replace(['\r', '\n'], " "))),

@@ -11,21 +11,20 @@ mod retention;
 use bursar_domain::text::comparison_key;
 use bursar_wire::{
     Client, ClientError,
-    cluster::{EditMember, Invitation, InviteMember, IssuedInvitation, Leadership, Member, MemberIntent, TransferLeadership},
+    cluster::{EditMember, InvitationDetails, InviteMember, Leadership, Member, MemberIntent, TransferLeadership},
     durations,
     invitation::JOIN_COMMAND,
     sites::Site,
 };
 use clap::Subcommand;
 
-use super::stamped;
+use super::{invitations, stamped};
 use crate::{
     failure::{Exit, Failure},
     fields::{Fields, list_help},
     object::{ApiObject, Referenced},
     options::{ChangeOptions, ConfirmedOptions, EditOptions, ListOptions, SecretOptions},
     output::or_dash,
-    secret_output::SecretOutput,
     session::{Confirmation, Session},
 };
 use backups::BackupCommand;
@@ -61,8 +60,8 @@ pub enum ClusterCommand {
         #[command(flatten)]
         options: ChangeOptions,
     },
-    /// List join tokens without their secrets
-    #[command(after_help = list_help(Invitation::FIELDS))]
+    /// List the join tokens of authority nodes and storage servers, without their secrets
+    #[command(after_help = list_help(InvitationDetails::FIELDS))]
     Invitations(ListOptions),
     /// Revoke an unused join token
     RevokeInvitation {
@@ -134,11 +133,11 @@ impl ClusterCommand {
                     None => None,
                 };
                 let request = InviteMember { expires_in_seconds: expires_in, name, site, non_voting: non_voting.then_some(true) };
-                invite(session, &request, secret, &options).await
+                invitations::issue(session, Member::PATH, &request, JOIN_COMMAND, secret, &options).await
             }
-            Self::Invitations(options) => session.show_list::<Invitation>(&options).await.map(drop),
+            Self::Invitations(options) => session.show_list::<InvitationDetails>(&options).await.map(drop),
             Self::RevokeInvitation { invitation, options } => {
-                session.remove::<Invitation>(&invitation, "Revoke", "bursar cluster revoke-invitation", &options).await
+                session.remove::<InvitationDetails>(&invitation, "Revoke", "bursar cluster revoke-invitation", &options).await
             }
             Self::Edit { member, name, site, options } => {
                 let before = find_member(session, &member).await?;
@@ -161,24 +160,6 @@ impl ClusterCommand {
             Self::Backup(_) => unreachable!("it opens its own session, if it needs one"),
         }
     }
-}
-
-async fn invite(
-    session: &mut Session<'_>,
-    request: &InviteMember,
-    secret: SecretOptions,
-    options: &ChangeOptions,
-) -> Result<(), Failure> {
-    let output = SecretOutput::open(secret)?;
-    let answer = session.client.post(Member::PATH, request, options.change()).await?;
-    if options.dry_run {
-        return session.show_dry_run(&answer);
-    }
-    let issued: IssuedInvitation = answer.json()?;
-    let details = vec![("id", issued.id.to_string()), ("expires", issued.expires_at.clone())];
-    output.write(session, &issued, "join_token", &issued.join_token, details)?;
-    session.console.eprintln("copy the join token to the new machine and run there:")?;
-    session.console.eprintln(&format!("  {JOIN_COMMAND}"))
 }
 
 async fn remove(session: &mut Session<'_>, member: &str, wait: bool, options: &ConfirmedOptions) -> Result<(), Failure> {
@@ -295,39 +276,6 @@ impl ApiObject for Member {
             ("created", stamped(&self.created)),
             ("changed", stamped(&self.changed)),
             ("etag", self.etag.clone()),
-        ]
-    }
-}
-
-impl ApiObject for Invitation {
-    const NOUN: &'static str = "invitation";
-    const KIND: &'static str = "join_token";
-    const PATH: &'static str = "cluster/invitations";
-    const LIST: &'static str = "bursar cluster invitations";
-    const HEADING: &'static [&'static str] = &["id", "expires", "used by", "issued"];
-    const NAME_FIELD: Option<&'static str> = None;
-    const FIELDS: &'static [Fields] = &[Fields::ID, Fields::switch(&["used"])];
-    const ARGUMENTS: &'static [&'static str] = &["invitation"];
-
-    fn id(&self) -> u64 {
-        self.id
-    }
-
-    fn name(&self) -> &str {
-        ""
-    }
-
-    fn row(&self) -> Vec<String> {
-        vec![self.id.to_string(), self.expires_at.clone(), or_dash(self.used_by), self.created.at.clone()]
-    }
-
-    fn details(&self) -> Vec<(&'static str, String)> {
-        vec![
-            ("id", self.id.to_string()),
-            ("expires", self.expires_at.clone()),
-            ("used by", or_dash(self.used_by)),
-            ("issued", stamped(&self.created)),
-            ("changed", stamped(&self.changed)),
         ]
     }
 }

@@ -1,12 +1,9 @@
-//! `bursar credential`, and the files that restic needs.
+//! `bursar credential`, and `bursar device add`.
 
-use std::{
-    fs::{self, DirBuilder},
-    os::unix::fs::DirBuilderExt,
-    path::{Path, PathBuf},
-};
+mod files;
 
-use bursar_net::shell::{quoted, quoted_path};
+use std::path::PathBuf;
+
 use bursar_wire::{
     Client,
     archives::Archive,
@@ -32,12 +29,12 @@ use super::archives::{
 };
 use crate::{
     failure::{Exit, Failure},
-    new_file::NewFile,
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, VersionOptions},
     output::{self, or_dash},
     session::{Confirmation, Session},
 };
+use files::{Files, KitOptions};
 
 /// Commands for the credentials of restic repositories.
 #[derive(Subcommand, Clone, Debug)]
@@ -103,7 +100,7 @@ pub enum CredentialCommand {
 
 /// `bursar device add`
 #[derive(Args, Clone, Debug)]
-#[command(after_help = "Example: bursar device add laptop --destination Main --out laptop")]
+#[command(after_help = "Example: bursar device add laptop --destination Main --out laptop --schedule daily --path /home")]
 pub struct Add {
     /// Name of the device; must be unique
     name: String,
@@ -122,9 +119,11 @@ pub struct CredentialOptions {
     /// What the credential allows: backup also prunes, append deletes nothing, restore only reads [default: backup]
     #[arg(long, value_parser = access_parser(), ignore_case = true)]
     access: Option<CredentialAccess>,
-    /// Directory for the new files restic.env and ca.crt; it is created if necessary
+    /// Directory for the files of the device; it is created if necessary
     #[arg(long, value_name = "DIRECTORY", required_unless_present = "dry_run", value_parser = crate::out_file::parse_directory)]
     out: Option<PathBuf>,
+    #[command(flatten)]
+    kit: KitOptions,
     #[command(flatten)]
     change: ChangeOptions,
 }
@@ -142,7 +141,7 @@ impl Add {
         let destination = session.find::<Destination>(&self.destination).await?.id;
         let group = session.find_optional::<DeviceGroup>(self.group.as_deref()).await?;
         let request = AddDevice { name: self.name, destination, group, access: self.options.access };
-        self.options.issue(session, Device::PATH, &request).await?;
+        self.options.issue(session, Device::PATH, &request, request.access.unwrap_or_default()).await?;
         advise_address(session, destination).await
     }
 }
@@ -215,8 +214,10 @@ impl CredentialCommand {
                         Some(only.find(session, &VersionOptions::default()).await.map_err(name_it)?.destination)
                     }
                 };
+                let default = if at.is_some() || mirror { CredentialAccess::Restore } else { CredentialAccess::Backup };
                 let request = RequestCredential { destination, access: options.access, at, mirror };
-                options.issue(session, &format!("{}/credentials", device.api_path()), &request).await
+                let access = request.access.unwrap_or(default);
+                options.issue(session, &format!("{}/credentials", device.api_path()), &request, access).await
             }
             Self::Revoke { archive: reference, id, mirror, options } => {
                 let archive = find(session, &reference, mirror, &VersionOptions::default()).await?;
@@ -350,13 +351,22 @@ async fn show_credentials(
 }
 
 impl CredentialOptions {
-    async fn issue(self, session: &mut Session<'_>, path: &str, request: &impl Serialize) -> Result<(), Failure> {
+    /// `access` is what the new credential will allow.
+    async fn issue(
+        self,
+        session: &mut Session<'_>,
+        path: &str,
+        request: &impl Serialize,
+        access: CredentialAccess,
+    ) -> Result<(), Failure> {
+        let kit = self.kit.kit(access)?;
         // The files are opened first, so that a failure to create them loses no secret.
-        let files = self.out.as_deref().filter(|_| !self.change.dry_run).map(Files::create).transpose()?;
+        let files = self.out.as_deref().filter(|_| !self.change.dry_run).map(|out| Files::create(out, kit)).transpose()?;
         let answer = session.client.post(path, request, self.change.change()).await?;
         let Some(files) = files else { return session.show_dry_run(&answer) };
         let issued: IssuedCredential = answer.json()?;
         let (archive, credential) = (&issued.archive, &issued.credential);
+        let next_steps = files.next_steps(&issued);
         let environment = files.write(&issued).map_err(|failure| {
             failure.with_hint(format!("Revoke credential {} of archive {}, and issue another one.", credential.id, archive.id))
         })?;
@@ -364,63 +374,6 @@ impl CredentialOptions {
         session.console.eprintln(&saved)?;
         warn_if_pending(session, archive)?;
         let shown = json!({ "credential": credential, "archive": archive, "environment_file": environment });
-        session.show(&shown, || next_steps(&environment, &issued))
-    }
-}
-
-fn next_steps(environment: &Path, IssuedCredential { credential, archive, .. }: &IssuedCredential) -> String {
-    let is_new = archive.objects == 0 && credential.access != CredentialAccess::Restore;
-    let commands: &[_] = if is_new { &["init", "backup ~/Documents"] } else { &["snapshots"] };
-    let mut lines = vec!["Run this on the device:".to_owned(), format!("  . {}", quoted_path(environment))];
-    lines.extend(commands.iter().map(|command| format!("  restic --cacert \"$RESTIC_CACERT\" {command}")));
-    lines.extend(
-        is_new.then(|| "restic asks for a new password. Bursar never learns it: keep a copy away from the device.".to_owned()),
-    );
-    lines.join("\n")
-}
-
-/// The files of one credential, before they have their names.
-struct Files {
-    environment: NewFile,
-    certificates: NewFile,
-    /// Dropped after the files.
-    directory: Directory,
-}
-
-/// Removed again if it is new and stays empty.
-struct Directory {
-    path: PathBuf,
-    is_new: bool,
-}
-
-impl Drop for Directory {
-    fn drop(&mut self) {
-        if self.is_new {
-            let _kept_unless_empty = fs::remove_dir(&self.path);
-        }
-    }
-}
-
-impl Files {
-    fn create(path: &Path) -> Result<Self, Failure> {
-        let is_new = !path.exists();
-        let created = DirBuilder::new().recursive(true).mode(0o700).create(path).and_then(|()| fs::canonicalize(path));
-        let directory = Directory { path: created.map_err(|error| Failure::file("create", path, &error))?, is_new };
-        if directory.path.to_str().is_none() {
-            let message = format!("The path of {} is not valid UTF-8.", path.display());
-            return Err(Failure::new(Exit::Usage, message, format!("ls -ld {}", quoted(&path.to_string_lossy()))));
-        }
-        let choose = |failure: Failure| failure.with_hint("Choose another directory: the file may have another credential.");
-        let environment = NewFile::create_new(&directory.path.join("restic.env")).map_err(choose)?;
-        Ok(Self { environment, certificates: NewFile::create_new(&directory.path.join("ca.crt")).map_err(choose)?, directory })
-    }
-
-    /// Returns the path of `restic.env`.
-    fn write(mut self, issued: &IssuedCredential) -> Result<PathBuf, Failure> {
-        self.certificates.write(issued.ca_certificates.as_bytes())?;
-        self.environment.write(issued.environment(&self.directory.path.join("ca.crt").to_string_lossy()).as_bytes())?;
-        self.certificates.finish()?;
-        self.environment.finish()?;
-        Ok(self.directory.path.join("restic.env"))
+        session.show(&shown, || next_steps)
     }
 }

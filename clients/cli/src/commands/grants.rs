@@ -18,13 +18,13 @@ use crate::{
 const FORMS: &str = "A grant is written ROLE, ROLE@site:NAME or ROLE@destination:NAME.";
 
 /// A grant as typed: references to a role, and to a site or destination with its kind.
-struct TypedGrant<'t> {
-    role: &'t str,
-    scope: Option<(&'static str, &'t str)>,
+pub(super) struct TypedGrant<'t> {
+    pub role: &'t str,
+    pub scope: Option<(&'static str, &'t str)>,
 }
 
 impl<'t> TypedGrant<'t> {
-    fn parse(text: &'t str) -> Self {
+    pub fn parse(text: &'t str) -> Self {
         for (at, _) in text.match_indices('@') {
             let Some((typed, name)) = text[at + 1..].split_once(':') else { continue };
             if let Some(kind) = ["site", "destination"].into_iter().find(|kind| kind.eq_ignore_ascii_case(typed)) {

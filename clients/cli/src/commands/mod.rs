@@ -10,8 +10,10 @@ pub(crate) mod device_groups;
 pub(crate) mod devices;
 pub(crate) mod drains;
 pub(crate) mod events;
+pub(crate) mod fleet;
 pub(crate) mod grants;
 pub(crate) mod identity_providers;
+mod invitations;
 pub(crate) mod moves;
 pub(crate) mod notifications;
 pub(crate) mod operations;
@@ -31,7 +33,7 @@ use bursar_wire::{
     alerts::Alert,
     archives::Archive,
     channels::Channel,
-    cluster::{Invitation, Member},
+    cluster::{InvitationDetails, Member},
     destinations::Destination,
     device_groups::DeviceGroup,
     devices::Device,
@@ -146,7 +148,7 @@ command_groups! {
     /// List, watch, export and verify events
     Event(events::EventCommand) for [],
     /// Manage authority nodes and backups
-    Cluster(cluster::ClusterCommand) for [Member, Invitation],
+    Cluster(cluster::ClusterCommand) for [Member, InvitationDetails],
     /// Manage API tokens
     Token(tokens::TokenCommand) for [Token],
     /// Manage users, their passwords and their roles
@@ -167,6 +169,8 @@ command_groups! {
     Device(devices::DeviceCommand) for [Device],
     /// Manage the credentials with which restic reaches the archives of devices
     Credential(credentials::CredentialCommand) for [],
+    /// Export, compare and apply the configuration of the fleet as one file
+    Fleet(fleet::FleetCommand) for [],
 }
 
 /// The kind of API objects with this name, for instance `store_point`.

@@ -47,6 +47,8 @@ pub enum ServerCommand {
         #[command(flatten)]
         version: VersionOptions,
     },
+    #[command(flatten)]
+    Invitation(super::invitations::ServerInvitationCommand),
     /// Check a connection string and its machine without changing anything: exit code 1 if the server cannot be added
     Inspect {
         #[command(flatten)]
@@ -58,7 +60,7 @@ pub enum ServerCommand {
         #[arg(long)]
         name: Option<String>,
     },
-    /// Add a storage server to a destination
+    /// Add a storage server to a destination, by its connection string
     Add {
         #[command(flatten)]
         string: StringSource,
@@ -174,6 +176,7 @@ impl ServerCommand {
         match self {
             Self::List(options) => session.show_list::<ServerDetails>(&options).await.map(drop),
             Self::Show { server, version } => session.show_observed::<ServerDetails>(&version, &server).await,
+            Self::Invitation(command) => command.run(session).await,
             Self::Inspect { string, destination, name } => {
                 let connection_string = string.read(session.console)?;
                 let destination = session.find_optional::<Destination>(destination.as_deref()).await?;

@@ -27,11 +27,13 @@ pub(crate) struct Change {
     pub(crate) command: CommandLine,
     /// Replaces the response in the result of the dialog, for a secret that the API does not return.
     pub(crate) result: Option<Value>,
+    /// Values of the form that are not for the API. The result of the dialog gets them as the field `kept` of the response.
+    pub(crate) kept: Option<Value>,
 }
 
 impl Change {
     pub(super) fn new(method: Method, path: String) -> Self {
-        Self { method, path, body: Value::Null, etag: None, command: CommandLine::default(), result: None }
+        Self { method, path, body: Value::Null, etag: None, command: CommandLine::default(), result: None, kept: None }
     }
 
     /// Sets the value at a JSON pointer of the body, and creates the objects that lead to it.

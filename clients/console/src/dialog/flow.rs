@@ -54,7 +54,13 @@ pub(crate) async fn respond(
         _ if !is_valid => None,
         Err(error) => Some(error),
         Ok(()) if applies => match change.apply(context, key).await {
-            Ok(response) => return finish(context, &dialog, change.result.unwrap_or(response), is_script, show),
+            Ok(response) => {
+                let mut result = change.result.unwrap_or(response);
+                if let Some(kept) = change.kept {
+                    result["kept"] = kept;
+                }
+                return finish(context, &dialog, result, is_script, show);
+            }
             Err(error) => {
                 if is_final(&error) {
                     key = &new_key;

@@ -1,6 +1,7 @@
 //! What the page of an archive shows and offers if it is a restic repository.
 
 pub(super) mod credentials;
+mod device_files;
 pub(super) mod restore_points;
 pub(super) mod settings;
 

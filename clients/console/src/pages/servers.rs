@@ -70,7 +70,10 @@ async fn list(context: &Context) -> Result<Page> {
     let columns = if context.is_read_only() { Columns::WithDestination } else { Columns::WithSpace };
     let section = Section::untitled("servers").table(table(&servers, controls, columns));
     let can_add = context.status.as_ref().is_none_or(|status| status.counts.destinations > 0);
-    Ok(Page::new("Servers").button_if(can_add, ADD.button().primary()).section(section))
+    Ok(Page::new("Servers")
+        .button_if(can_add, super::invitations::INVITE_SERVER.button())
+        .button_if(can_add, ADD.button().primary())
+        .section(section))
 }
 
 pub(super) async fn of_destination(context: &Context, destination: u64) -> Result<(Vec<ServerDetails>, Controls)> {

@@ -61,7 +61,8 @@ impl Policy {
         *self == Self::default()
     }
 
-    pub(crate) fn check(self) -> Result<(), Rejection> {
+    #[doc(hidden)]
+    pub fn check(self) -> Result<(), Rejection> {
         check_range("cold_days", self.cold_days.into(), 0, DAYS_MAX)?;
         check_range("expired_days", self.expired_days.into(), 0, DAYS_MAX)?;
         check_range("cleanup_delay_seconds", self.cleanup_delay_seconds.into(), 0, SECONDS_MAX)?;

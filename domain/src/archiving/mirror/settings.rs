@@ -107,6 +107,11 @@ impl Settings {
                 fault: FieldFault::Unknown { object: self.target.into() },
             });
         }
+        self.check_ranges()
+    }
+
+    #[doc(hidden)]
+    pub fn check_ranges(self) -> Result<(), Rejection> {
         if let Some(rate) = self.schedule.rate_bytes_per_second {
             check_range("rate_bytes_per_second", rate, 1, i64::MAX as u64)?;
         }

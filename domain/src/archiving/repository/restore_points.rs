@@ -127,7 +127,8 @@ impl RestorePolicy {
         self.end_of(point) > Some(time)
     }
 
-    fn check(self) -> Result<(), Rejection> {
+    #[doc(hidden)]
+    pub fn check(self) -> Result<(), Rejection> {
         check_range("weeks", self.weeks.into(), 0, WEEKS_MAX.into())?;
         check_range("months", self.months.into(), 0, MONTHS_MAX.into())
     }

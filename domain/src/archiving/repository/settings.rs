@@ -84,7 +84,8 @@ impl DestinationSettings {
         *self == Self::DEFAULT
     }
 
-    pub(crate) fn check(&self) -> Result<(), Rejection> {
+    #[doc(hidden)]
+    pub fn check(&self) -> Result<(), Rejection> {
         if self.ca_certificate.as_ref().is_some_and(|pem| pem.len() > CA_CERTIFICATE_CHARACTERS_MAX as usize) {
             let fault = FieldFault::TooLong { characters_max: CA_CERTIFICATE_CHARACTERS_MAX };
             return Err(Rejection::InvalidField { field: "ca_certificate".into(), fault });
@@ -143,7 +144,8 @@ impl BackupPolicy {
         *self == Self::default()
     }
 
-    pub(crate) fn check(self) -> Result<(), Rejection> {
+    #[doc(hidden)]
+    pub fn check(self) -> Result<(), Rejection> {
         check_quota(self.quota)?;
         check_range("critical_seconds", self.critical_seconds.into(), 0, SECONDS_MAX)?;
         let warning_max = if self.critical_seconds == 0 { SECONDS_MAX } else { self.critical_seconds.into() };

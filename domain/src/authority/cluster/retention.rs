@@ -18,7 +18,7 @@ use crate::{
     nouns::{AlertId, DrainId, JoinTokenId, ObjectRef, OperationId},
     operation::{Operation, Status, Task},
     rejection::{FieldFault, Rejection},
-    requests,
+    requests, server,
     state::{Stamp, State},
     time::Timestamp,
     wording,
@@ -125,8 +125,11 @@ fn is_needed_operation(state: &State, operation: &Operation) -> bool {
     }
 }
 
-/// A node can repeat its request to join until it votes.
+/// A machine can repeat its request until it has joined.
 fn is_needed_token(state: &State, token: &JoinToken) -> bool {
+    if let Some(server) = token.added_server(state) {
+        return matches!(server.condition, server::Condition::Joining { .. });
+    }
     let is_joining = |node| state.authority_nodes().get(node).is_some_and(|node| matches!(node.intent, Intent::Joining { .. }));
     token.used_by.is_none_or(is_joining)
 }

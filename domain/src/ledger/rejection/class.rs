@@ -107,6 +107,9 @@ impl Rejection {
         "failback_running",
         "trash_locked",
         "change_pending",
+        "join_token_used_by_server",
+        "join_token_for_server",
+        "join_token_for_node",
     ];
 
     pub const fn code(&self) -> &'static str {
@@ -133,6 +136,9 @@ impl Rejection {
             Self::JoinTokenUnknown => "join_token_unknown",
             Self::JoinTokenUsed { .. } => "join_token_used",
             Self::JoinTokenExpired { .. } => "join_token_expired",
+            Self::JoinTokenUsedByServer { .. } => "join_token_used_by_server",
+            Self::JoinTokenForServer { .. } => "join_token_for_server",
+            Self::JoinTokenForNode { .. } => "join_token_for_node",
             Self::StoreKnown { .. } => "store_known",
             Self::LevelTooLow { .. } => "level_too_low",
             Self::LevelNotNext { .. } => "level_not_next",
@@ -218,6 +224,9 @@ impl Rejection {
             | Self::PermissionMissing { .. }
             | Self::JoinTokenUnknown
             | Self::JoinTokenUsed { .. }
+            | Self::JoinTokenUsedByServer { .. }
+            | Self::JoinTokenForServer { .. }
+            | Self::JoinTokenForNode { .. }
             | Self::JoinTokenExpired { .. } => Class::Forbidden,
             Self::NotFound { .. } => Class::NotFound,
             Self::RevisionMismatch { .. } => Class::PreconditionFailed,

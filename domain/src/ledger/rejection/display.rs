@@ -50,6 +50,9 @@ impl fmt::Display for Rejection {
             Self::JoinTokenUnknown => f.write_str("no join token has this secret"),
             Self::JoinTokenUsed { token, by } => write!(f, "{token} was used by {by}"),
             Self::JoinTokenExpired { token } => write!(f, "{token} has expired"),
+            Self::JoinTokenUsedByServer { token } => write!(f, "{token} was used by another machine"),
+            Self::JoinTokenForServer { token } => write!(f, "{token} is for a storage server, not for an authority node"),
+            Self::JoinTokenForNode { token } => write!(f, "{token} is for an authority node, not for a storage server"),
             Self::StoreKnown { store, node } => write!(f, "the data directory {store} belongs to {node}"),
             Self::LevelTooLow { needed, supported } => {
                 write!(f, "the cluster is at {needed}, but the machine supports only {supported}")

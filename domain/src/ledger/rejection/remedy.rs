@@ -68,7 +68,14 @@ impl Rejection {
                  seconds after its node has started."
             }
             Self::JoinTokenUnknown | Self::JoinTokenUsed { .. } | Self::JoinTokenExpired { .. } => {
-                "Issue a new join token with `bursar cluster invite`."
+                "Issue a new join token with `bursar cluster invite`, or for a storage server with `bursar server invite`."
+            }
+            Self::JoinTokenUsedByServer { .. } => "Issue a new join token with `bursar server invite`.",
+            Self::JoinTokenForServer { .. } => {
+                "Use it with `bursar storage-server join`, or issue a join token with `bursar cluster invite`."
+            }
+            Self::JoinTokenForNode { .. } => {
+                "Use it with `bursar authority join`, or issue a join token with `bursar server invite`."
             }
             Self::StoreKnown { .. } => "Initialise the node in an empty data directory.",
             Self::LevelTooLow { .. } => "Install the release that the authority nodes run.",

@@ -82,6 +82,7 @@ impl fmt::Display for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Add { destination, name, .. } => write!(f, "add server “{name}” to {destination}"),
+            Self::Join { name, .. } => write!(f, "add server “{name}” with a join token"),
             Self::Replace { server, introduction } => write!(f, "replace {server} with {}", introduction.facts.guid),
             Self::Edit { server, .. } => write!(f, "edit {server}"),
             Self::Maintain { server, lasting: MaintenancePeriod::Until(until), .. } => {

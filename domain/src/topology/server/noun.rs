@@ -27,7 +27,7 @@ impl Noun for Server {
 impl NounCommand for Command {
     fn subject(&self) -> Option<ObjectRef> {
         match self {
-            Self::Add { .. } => None,
+            Self::Add { .. } | Self::Join { .. } => None,
             Self::Replace { server, .. }
             | Self::Edit { server, .. }
             | Self::Maintain { server, .. }
@@ -55,6 +55,7 @@ impl NounCommand for Command {
             Self::Announce { server, .. } | Self::ReportProjection { server, .. } => {
                 Required::Actor(actor == Actor::Server(*server))
             }
+            Self::Join { .. } => Required::Actor(actor == Actor::Joiner),
             Self::Add { destination, .. } => {
                 Required::permission(Permission::ServerAdd, Place::of_destination(state, *destination))
             }
@@ -68,12 +69,18 @@ impl NounCommand for Command {
     }
 
     fn level(&self) -> Level {
-        if matches!(self, Self::ReportClock { .. }) { Level::FIFTH } else { Level::FIRST }
+        match self {
+            Self::ReportClock { .. } => Level::FIFTH,
+            Self::Join { .. } => Level::SEVENTH,
+            _ => Level::FIRST,
+        }
     }
 
     fn deadline_mut(&mut self) -> Option<&mut Timestamp> {
         match self {
-            Self::Add { introduction, .. } | Self::Replace { introduction, .. } => Some(&mut introduction.expires_at),
+            Self::Add { introduction, .. } | Self::Replace { introduction, .. } | Self::Join { introduction, .. } => {
+                Some(&mut introduction.expires_at)
+            }
             Self::Maintain { lasting: MaintenancePeriod::Until(until), .. } => Some(until),
             _ => None,
         }

@@ -11,8 +11,9 @@ use crate::{
     excerpt::Excerpt,
     hash::Hash,
     ids::ServerGuid,
+    join_token,
     level::Level,
-    nouns::{OperationId, ServerId},
+    nouns::{DestinationId, OperationId, ServerId},
     operation::{self, End},
     projection::Projection,
     rejection::{Blocker, FieldFault, Rejection},
@@ -32,16 +33,10 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
     match command {
         Command::Add { destination, name, introduction } => {
             destination::existing(draft.state(), *destination)?;
-            // Validated before the name, because an error about a reused connection string is more useful than "name taken".
-            let facts = checked_introduction(draft, introduction)?;
-            let name = unused_name(draft.state(), name, None)?;
-            let server = ServerId(draft.state().next().server);
-            let operation = operation::start(draft, operation::Task::JoinServer { server });
-            let (destination, secret) = (*destination, introduction.secret);
-            draft.emit(Event::Added { server, destination, name, facts, secret, operation }.into());
-            introduce(draft, server)?;
-            Ok(Reply::accepted(operation))
+            check_license(draft.state(), introduction)?;
+            add(draft, *destination, name, introduction)
         }
+        Command::Join { token, name, introduction } => join(draft, *token, name, introduction),
         Command::Replace { server, introduction } => replace(draft, *server, introduction),
         Command::Edit { server, change } => edit(draft, *server, change),
         Command::Maintain { server, lasting, reason } => {
@@ -126,14 +121,54 @@ pub(crate) fn online(state: &State, server: ServerId) -> Result<&Server, Rejecti
     if found.condition == Condition::Online { Ok(found) } else { Err(Rejection::ServerNotOnline { server }) }
 }
 
-/// Validates a connection string.
-fn checked_introduction(draft: &mut Draft<'_>, introduction: &Introduction) -> Result<CheckedFacts, Rejection> {
-    let Introduction { facts, secret, expires_at, license_key } = introduction;
+fn add(draft: &mut Draft<'_>, destination: DestinationId, name: &str, introduction: &Introduction) -> Outcome {
+    // Validated before the name, because an error about a reused connection string is more useful than "name taken".
+    let facts = checked_introduction(draft, introduction)?;
+    let name = unused_name(draft.state(), name, None)?;
+    let server = ServerId(draft.state().next().server);
+    let operation = operation::start(draft, operation::Task::JoinServer { server });
+    draft.emit(Event::Added { server, destination, name, facts, secret: introduction.secret, operation }.into());
+    introduce(draft, server)?;
+    Ok(Reply::accepted(operation))
+}
+
+/// Adds the machine that presents the join token with this secret.
+fn join(draft: &mut Draft<'_>, secret: Hash, proposed_name: &str, introduction: &Introduction) -> Outcome {
     let now = draft.now();
     let state = draft.state();
-    if existing_cluster(state)?.license_key != *license_key {
-        return Err(Rejection::LicenseForeign);
+    let guid = introduction.facts.guid;
+    let row = state.join_tokens().find(&secret).ok_or(Rejection::JoinTokenUnknown)?;
+    let token = row.id;
+    let invited = row.server.clone().ok_or(Rejection::JoinTokenForNode { token })?;
+    if invited.used_by.is_some_and(|user| user != guid) {
+        return Err(Rejection::JoinTokenUsedByServer { token });
     }
+    // The machine has lost the response, or was restarted.
+    let is_retry = |server: &&Server| server.is_present() && server.secret == introduction.secret;
+    if let Some(server) = row.added_server(state).filter(is_retry) {
+        return Ok(Reply::unchanged(server.id));
+    }
+    if row.has_expired(now) {
+        return Err(Rejection::JoinTokenExpired { token });
+    }
+    destination::existing(state, invited.destination)?;
+    let name = invited.name.as_ref().map_or(proposed_name, Name::as_str);
+    let reply = add(draft, invited.destination, name, introduction)?;
+    if invited.used_by.is_none() {
+        draft.emit(join_token::Event::UsedByServer { token, by: guid }.into());
+    }
+    Ok(reply)
+}
+
+fn check_license(state: &State, introduction: &Introduction) -> Result<(), Rejection> {
+    if existing_cluster(state)?.license_key == introduction.license_key { Ok(()) } else { Err(Rejection::LicenseForeign) }
+}
+
+/// Validates a connection string, except for its license.
+fn checked_introduction(draft: &mut Draft<'_>, introduction: &Introduction) -> Result<CheckedFacts, Rejection> {
+    let Introduction { facts, secret, expires_at, license_key: _ } = introduction;
+    let now = draft.now();
+    let state = draft.state();
     if let Some(server) = with_key(state, ServerKey::Secret(*secret)).next() {
         return Err(Rejection::ConnectionStringUsed { server: server.id });
     }
@@ -255,6 +290,7 @@ fn replace(draft: &mut Draft<'_>, server: ServerId, introduction: &Introduction)
     if existing(draft.state(), server)?.condition != Condition::Offline {
         return Err(Rejection::ServerNotOffline { server });
     }
+    check_license(draft.state(), introduction)?;
     let facts = checked_introduction(draft, introduction)?;
     let operation = operation::start(draft, operation::Task::JoinServer { server });
     draft.emit(Event::Replaced { server, facts, secret: introduction.secret, operation }.into());
@@ -368,7 +404,7 @@ fn report_projection(draft: &mut Draft<'_>, server: ServerId, projection: Projec
     Ok(Reply::changed(server))
 }
 
-fn unused_name(state: &State, name: &str, own: Option<ServerId>) -> Result<Name, Rejection> {
+pub(crate) fn unused_name(state: &State, name: &str, own: Option<ServerId>) -> Result<Name, Rejection> {
     let current = own.and_then(|own| state.servers().get(own)).map(|server| &server.name);
     let name = Name::parse_at(state.level(), "name", name, current)?;
     if current == Some(&name) {

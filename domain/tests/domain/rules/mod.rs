@@ -32,6 +32,7 @@ mod releases;
 mod repositories;
 mod retention;
 mod safeguards;
+mod server_tokens;
 mod servers;
 mod sign_in;
 mod sites;
@@ -81,6 +82,7 @@ fn every_event_and_rejection_has_a_case() {
         repositories::CASES,
         retention::CASES,
         safeguards::CASES,
+        server_tokens::CASES,
         servers::CASES,
         sign_in::CASES,
         sites::CASES,

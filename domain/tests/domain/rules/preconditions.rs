@@ -203,7 +203,7 @@ fn permissions_are_enforced_for_every_command() {
             vec!["node", "another node"]
         }
         "user.change_password" => vec!["user"],
-        "authority_node.admit" => vec!["joiner"],
+        "authority_node.admit" | "server.join" => vec!["joiner"],
         "authority_node.announce" | "authority_node.report_corruption" => vec!["node"],
         "authority_node.went_offline" | "authority_node.came_online" | "authority_node.report_clock" => vec!["detection duty"],
         "server.report_clock" | "upgrade.report_stall" => vec!["detection duty"],

@@ -134,7 +134,7 @@ fn permission_for(event: &Event) -> &'static str {
             "role.created" => "role.add",
             "role.edited" => "role.edit",
             "role.removed" => "role.remove",
-            "server.added" => "storage.server.add",
+            "server.added" | "join_token.destination_set" => "storage.server.add",
             "server.edited" => "storage.server.edit",
             "server.removed" => "storage.server.remove",
             "server.replaced" => "storage.server.replace",

@@ -54,6 +54,21 @@ pub(super) struct ConnectionDetails {
     pub guid: String,
 }
 
+pub(super) fn settings_of(location: &ProcessLocation, shared: SharedSettings) -> Settings {
+    Settings {
+        name: location.process.clone(),
+        listen: bursar_agent::Listen {
+            peer: location.listen_address(PEER_PORT),
+            transfer: location.listen_address(TRANSFER_PORT),
+            control: location.listen_address(CONTROL_PORT),
+            devices: shared.device_port.then(|| location.listen_address(DEVICE_PORT)),
+        },
+        advertised: bursar_agent::Advertised { primary: location.address(CONTROL_PORT), secondary: None, devices: None },
+        authority: Default::default(),
+        scrub: shared.scrub,
+    }
+}
+
 impl StorageServer {
     pub(super) fn install(
         location: ProcessLocation,
@@ -79,18 +94,7 @@ impl StorageServer {
     /// The program of its process.
     fn program(&self, shared: SharedSettings, license_key: &Arc<MasterLicenseKey>, secrets: &Secrets) -> Program {
         let location = &self.location;
-        let settings = Settings {
-            name: location.process.clone(),
-            listen: bursar_agent::Listen {
-                peer: location.listen_address(PEER_PORT),
-                transfer: location.listen_address(TRANSFER_PORT),
-                control: location.listen_address(CONTROL_PORT),
-                devices: shared.device_port.then(|| location.listen_address(DEVICE_PORT)),
-            },
-            advertised: bursar_agent::Advertised { primary: location.address(CONTROL_PORT), secondary: None, devices: None },
-            authority: Default::default(),
-            scrub: shared.scrub,
-        };
+        let settings = settings_of(location, shared);
         let (license_key, connection_details, root) =
             (Arc::clone(license_key), Arc::clone(&self.connection_details), location.root());
         let (process, secrets, disks) = (location.process.clone(), secrets.clone(), location.host.disks().clone());

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bursar_agent::{DataDirectory, TokenJoinError};
 use bursar_domain::Version;
 use bursar_host::World;
 use bursar_net::MasterLicenseKey;
@@ -12,7 +13,7 @@ use tokio::time::sleep;
 use super::authority_nodes::config_of;
 use super::commands::unique_name;
 use super::programs::MachinePrograms;
-use super::servers::STOP_DELAY;
+use super::servers::{STOP_DELAY, settings_of};
 use super::{Fleet, ProcessLocation, STEP_TIMEOUT, StorageServer, error_text};
 use crate::machine::host::Host;
 use crate::plan::Role;
@@ -64,6 +65,31 @@ impl Fleet {
         let issued = self.run_command(simulation, server, "connection-string", None, issue).await?;
         self.secrets.text("the connection string of a spare server", issued.line.expose(), &[]);
         Ok(issued.line)
+    }
+
+    /// Like [`join_spare_node`](Self::join_spare_node), for a storage server. After a power loss, the command is repeated.
+    pub(crate) async fn join_spare_server(
+        &self,
+        simulation: &Simulation,
+        join_token: &Secret,
+        power_loss_at_sync: Option<u64>,
+    ) -> Result<Option<String>, String> {
+        let location = self.new_location(simulation, "spare-server", Role::StorageServer);
+        let join = async |world: &World| {
+            let root = location.root();
+            let directory = DataDirectory::open(Arc::clone(&world.files), &root);
+            if directory.and_then(|directory| directory.membership(&directory.server()?)).is_ok_and(|it| it.is_some()) {
+                return Ok(None);
+            }
+            let invitation = join_token.expose().parse().map_err(error_text)?;
+            let settings = settings_of(&location, self.shared);
+            match Box::pin(bursar_storage_server::join(world, &root, settings, &invitation, STEP_TIMEOUT)).await {
+                Ok(_) => Ok(None),
+                Err(TokenJoinError::Refused(refusal)) => Ok(Some(refusal.code)),
+                Err(error) => Err(error_text(error)),
+            }
+        };
+        self.run_command(simulation, &location, "join", power_loss_at_sync, join).await
     }
 
     /// Lets a new machine join with a token, but does not start it. Returns the code with which it was refused, if it was.

@@ -85,7 +85,7 @@ pub enum SettingsCommand {
 }
 
 /// Returns the code of a kind. Like `bursar alert kinds`, it also accepts the name, and other spellings.
-fn parse_kind(text: &str) -> Result<String, &'static str> {
+pub(crate) fn parse_kind(text: &str) -> Result<String, &'static str> {
     let kinds = AlertKinds::all().items;
     find_kind(&kinds, text).map(|kind| kind.kind.clone()).ok_or("must be a kind that `bursar alert kinds` lists")
 }

@@ -1,17 +1,16 @@
 //! The credentials of a repository, and the dialogs that issue them.
 
-use base64::{Engine, engine::general_purpose::STANDARD};
 use bursar_domain::Permission;
 use bursar_wire::{
     archives::Archive,
     destinations::Destination,
     devices::Device,
-    repositories::{Credential, CredentialList, IssuedCredential},
+    repositories::{Credential, CredentialList},
 };
 use hyper::Method;
-use maud::{Markup, html};
 use serde_json::Value;
 
+use super::device_files;
 use crate::{
     context::Context,
     dialog::{Choice, Dialog, Field},
@@ -21,7 +20,7 @@ use crate::{
         device_groups,
     },
     routes::Action,
-    view::{self, Cell, Section, Table, Tone, capitalized},
+    view::{Cell, Section, Table, Tone, capitalized},
 };
 
 pub(in crate::pages) const ADD_DEVICE: Action = Action::new("add-device", "Add device", |context| Box::pin(add_device(context)))
@@ -83,8 +82,10 @@ async fn add_device(context: &Context) -> Result<Dialog> {
         .field(destination_field(context).await?)
         .field(Field::choice("/group", "Group", groups).placeholder("Default").option("--group").advanced())
         .field(access_field().advanced())
+        .fields(device_files::fields())
         .options(&["--out", "DIRECTORY"])
-        .then_show(show_files))
+        .adjust(device_files::keep_choices)
+        .then_show(device_files::show))
 }
 
 async fn issue(context: &Context) -> Result<Dialog> {
@@ -103,8 +104,10 @@ async fn issue(context: &Context) -> Result<Dialog> {
     .field(access_field())
     .field(mirror.fixed_arguments(&["--mirror"]).advanced())
     .field(at.refused_as(&["outside_trash"]).option("--at"))
+    .fields(device_files::fields())
     .options(&["--out", "DIRECTORY"])
-    .then_show(show_files))
+    .adjust(device_files::keep_choices)
+    .then_show(device_files::show))
 }
 
 async fn revoke(context: &Context) -> Result<Dialog> {
@@ -136,18 +139,4 @@ fn access_field() -> Field {
     Field::choice("/access", "Access", choices.map(|(value, label)| Choice::new(value, label)).into())
         .initial("backup")
         .option("--access")
-}
-
-fn show_files(_: &Context, issued: Value) -> Result<Markup> {
-    let issued: IssuedCredential = serde_json::from_value(issued)?;
-    let environment = issued.environment("/etc/restic/ca.crt");
-    let download = |name: &str, contents: &str| {
-        html! { a.button download=(name) href={ "data:application/octet-stream;base64," (STANDARD.encode(contents)) } { "Download " (name) } }
-    };
-    Ok(html! {
-        (view::secret("file restic.env", &environment))
-        p { (download("restic.env", &environment)) " " (download("ca.crt", &issued.ca_certificates)) }
-        p { (view::prose("Save both in `/etc/restic` on the device, and load `restic.env` with `.` in a shell. A new repository starts with `restic init`.")) }
-        p { "Bursar never learns the password of the repository. Keep a copy of it away from the device." }
-    })
 }

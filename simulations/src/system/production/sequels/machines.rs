@@ -2,6 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use bursar_domain::Level;
 use bursar_domain::cluster::installed::candidate;
 use bursar_domain::upgrade::{Machine, version_of};
 use bursar_net::MasterLicenseKey;
@@ -19,6 +20,8 @@ const ADD_SERVER: &str = "destinations/1/servers";
 const FUTURE_RELEASE: u32 = 9;
 /// Longer than a connection string is valid.
 const TWO_DAYS_MS: i64 = 48 * 3_600 * 1_000;
+/// About as many syncs as a machine needs to join.
+const JOIN_SYNCS: u64 = 24;
 
 impl Operator<'_> {
     /// A connection string works once, for a day, and only in its cluster. A later one replaces it.
@@ -56,7 +59,28 @@ impl Operator<'_> {
 
         let joining: Operation = add(&second).await?.json()?;
         self.act(&format!("operations/{}/cancel", joining.id)).await?;
-        self.refused(add(&issue().await?).await, &["server_known"])
+        self.refused(add(&issue().await?).await, &["server_known"])?;
+        if self.state().level() >= Level::SEVENTH { self.join_stray_servers().await } else { Ok(()) }
+    }
+
+    /// A join token admits one machine of its own kind, also if that loses power meanwhile.
+    async fn join_stray_servers(&self) -> Attempt {
+        let invited: IssuedInvitation = self.post("server-invitations", json!({ "destination": 1 })).await?.json()?;
+        self.fleet.secrets.text("the join token of a spare server", invited.join_token.expose(), &[]);
+        let join = async |token: &Secret, power_loss| self.fleet.join_spare_server(self.simulation, token, power_loss).await;
+        let as_node = self.fleet.join_spare_node(self.simulation, &invited.join_token).await?;
+        self.refused_with(as_node.as_deref(), &["join_token_for_server"])?;
+        self.refused_with(join(&self.invite().await?.join_token, None).await?.as_deref(), &["join_token_for_node"])?;
+
+        let power_loss_at_sync = 1 + self.state().revision().0 % JOIN_SYNCS;
+        if let Some(code) = join(&invited.join_token, Some(power_loss_at_sync)).await? {
+            return Err(format!("a valid join token was refused with {code}").into());
+        }
+        self.refused_with(join(&invited.join_token, None).await?.as_deref(), &["join_token_used_by_server"])?;
+        let running = list::<Operation>(&self.client, "operations", Some("status=running")).await?;
+        let joining = running.last().ok_or("no operation adds the server")?;
+        self.act(&format!("operations/{}/cancel", joining.id)).await?;
+        Ok(())
     }
 
     async fn set_license_key(&self, key: &MasterLicenseKey) -> Attempt {

@@ -1,0 +1,282 @@
+#!/bin/sh
+# Backs this device up with restic. It finds its settings beside itself, so the directory can be anywhere.
+#
+#   backup.sh install [--recovery-key FILE]   create the repository, and run the backup on its schedule; needs root
+#   backup.sh uninstall                       end the schedule; the password stays
+#   backup.sh init                            create the repository, without a schedule
+#   backup.sh                                 back up now, then apply the retention
+#   backup.sh add-recovery-key [FILE]         add a second password, and print it or save it in FILE
+#   backup.sh snapshots                       list the backups
+#   backup.sh restore DIRECTORY [SNAPSHOT]    restore the latest backup, or another one, below DIRECTORY
+#   backup.sh restic ARGUMENT...              run restic with this repository
+#
+# The password is that of RESTIC_PASSWORD, RESTIC_PASSWORD_FILE or RESTIC_PASSWORD_COMMAND, or else the file `password`.
+# Exit codes: 0 success, 1 failure, 2 wrong usage, 3 the backup lacks some files, 75 another backup is running.
+set -eu
+kit=$(CDPATH='' cd -- "$(dirname -- "$0")" && pwd -P)
+# The retention applies only to snapshots with this tag, and not to imported or manual ones.
+tag=scheduled
+# How long restic may take to open or create the repository, and to stop after a signal.
+setup_seconds=300
+stop_seconds=60
+
+say() { printf '%s\n' "$*" >&2; }
+fail() { say "error: $*"; exit 1; }
+usage() { sed -n '4,/^set /s/^# \{0,1\}//p' "$kit/backup.sh" >&2; exit 2; }
+
+# The lines of a file, also if an editor has added a byte order mark or carriage returns. No file is run as code.
+lines() { LC_ALL=C sed "1s/^$(printf '\357\273\277')//" "$kit/$1" | tr -d '\r'; echo; }
+value() { lines "$1" | sed -n "s/^ *$2 *= *//p" | sed 's/ *$//' | tail -n 1; }
+
+number() {
+    case $(value settings.txt "$1") in
+    '' | *[!0-9]* | 0?*) fail "$1 in $kit/settings.txt must be a whole number" ;;
+    *) value settings.txt "$1" ;;
+    esac
+}
+
+find_restic() {
+    # A timer has another PATH than the shell of the installation.
+    if [ -x "$kit/restic" ]; then program=$kit/restic; else program=$(command -v restic) || fail "restic is not installed. Install it, then try again"; fi
+    unset RESTIC_REPOSITORY_FILE
+    RESTIC_REPOSITORY=$(value bursar.env RESTIC_REPOSITORY)
+    [ -n "$RESTIC_REPOSITORY" ] || fail "cannot read the credential in $kit/bursar.env. Run this as its owner"
+    export RESTIC_REPOSITORY
+}
+
+has_given_password() { [ -n "${RESTIC_PASSWORD:-}${RESTIC_PASSWORD_FILE:-}${RESTIC_PASSWORD_COMMAND:-}" ]; }
+
+use_password() {
+    if ! has_given_password && [ -f "$kit/password" ]; then export RESTIC_PASSWORD_FILE="$kit/password"; fi
+}
+
+new_password() { od -A n -N 24 -t x1 /dev/urandom | tr -d ' \n'; echo; }
+
+# Writes standard input to a private file, which is complete when it has its name.
+save() { (umask 077; cat >"$1.new" && sync && mv -f "$1.new" "$1" && sync); }
+
+run() { "$program" --cacert "$kit/ca.crt" "$@"; }
+
+# Like run, but stops restic at the time in $deadline. restic can wait for ever after a refused upload.
+run_limited() {
+    "$program" --cacert "$kit/ca.crt" "$@" &
+    job=$!
+    (
+        left=$((deadline - $(date +%s)))
+        trap 'kill "$pause" 2>/dev/null; exit' TERM
+        sleep $((left > 0 ? left : 0)) >/dev/null 2>&1 & pause=$!
+        wait "$pause"
+        say "error: restic has exceeded its time limit"
+        kill -INT "$job"
+        sleep $stop_seconds >/dev/null 2>&1 & pause=$!
+        wait "$pause"
+        kill -KILL "$job"
+    ) 9<&- >/dev/null &
+    watchdog=$!
+    trap 'kill -INT "$job" 2>/dev/null; wait "$job"; kill "$watchdog" 2>/dev/null; exit 1' INT TERM
+    status=0
+    wait "$job" || status=$?
+    trap - INT TERM
+    kill "$watchdog" 2>/dev/null || true
+    return "$status"
+}
+
+# The lock ends with the processes that hold it, so a crash leaves none behind. macOS has perl, but no flock.
+lock() {
+    exec 9<"$kit"
+    if command -v flock >/dev/null; then
+        flock -n 9 && return
+    elif command -v perl >/dev/null; then
+        perl -e 'open(my $kit, "<&=", 9) or exit 0; flock($kit, 6) or exit 1' && return
+    else
+        return 0
+    fi
+    say "another backup is running"
+    exit 75
+}
+
+opens() { has_given_password && run_limited cat config >/dev/null 2>&1; }
+
+# Never called by a backup: a missing repository must be an error there, and no new start.
+init() {
+    deadline=$(($(date +%s) + setup_seconds))
+    use_password
+    if opens; then return; fi
+    if ! has_given_password; then
+        new_password | save "$kit/password"
+        use_password
+    fi
+    deadline=$(($(date +%s) + setup_seconds))
+    run_limited init >/dev/null || fail "cannot create the repository. If it exists already, set RESTIC_PASSWORD to its password, and try again"
+    say "created the repository"
+}
+
+back_up() {
+    [ -f "$kit/paths.txt" ] || fail "$kit/paths.txt is missing. Write the paths to back up into it, one on each line"
+    use_password
+    has_given_password || fail "there is no password. Run $kit/backup.sh init, or set RESTIC_PASSWORD"
+    limit=$(number time-limit-seconds) daily=$(number keep-daily) weekly=$(number keep-weekly) monthly=$(number keep-monthly) yearly=$(number keep-yearly)
+    deadline=$(($(date +%s) + limit))
+    lock
+
+    result=0 found=0
+    set --
+    paths=$(lines paths.txt)
+    while IFS= read -r path; do
+        case $path in
+        '' | '#'*) continue ;;
+        /) set -- "$@" --exclude /proc --exclude /sys --exclude /dev ;;
+        /*) ;;
+        *) fail "$path in $kit/paths.txt does not begin with /" ;;
+        esac
+        # restic itself would skip it, and can still report success.
+        if [ -e "$path" ]; then found=1; set -- "$@" "$path"; else say "warning: $path does not exist"; result=3; fi
+    done <<END
+$paths
+END
+    [ $found -eq 1 ] || fail "none of the paths in $kit/paths.txt exists"
+    [ ! -f "$kit/excludes.txt" ] || set -- "$@" --exclude-file "$kit/excludes.txt"
+
+    # Removes only the locks of processes that have ended.
+    run_limited unlock >/dev/null || fail "cannot open the repository"
+    run_limited backup --tag $tag --exclude-caches "$@" || result=$?
+    case $result in
+    0) ;;
+    3) say "warning: the backup lacks some files, so all older ones are kept"; exit 3 ;;
+    *) fail "the backup has failed" ;;
+    esac
+
+    [ $((daily + weekly + monthly + yearly)) -gt 0 ] || return 0
+    run_limited forget --quiet --prune --tag $tag --keep-within 2d \
+        --keep-daily "$daily" --keep-weekly "$weekly" --keep-monthly "$monthly" --keep-yearly "$yearly" ||
+        fail "the backup is complete, but old ones could not be removed"
+}
+
+add_recovery_key() {
+    use_password
+    [ -z "$1" ] || [ ! -e "$1" ] || fail "$1 exists already. Choose another file"
+    key=$(new_password)
+    # The file comes first, so that no key exists without its password.
+    [ -z "$1" ] || printf '%s\n' "$key" | save "$1"
+    if ! printf '%s\n' "$key" | run key add --user recovery --new-password-file /dev/stdin >/dev/null; then
+        [ -z "$1" ] || rm -f "$1"
+        fail "cannot add the recovery key"
+    fi
+    if [ -n "$1" ]; then say "saved the recovery key in $1"; else printf '%s\n' "$key"; fi
+    say "The recovery key opens all backups. Keep it away from this device: Bursar does not have it."
+}
+
+# Sets $name, $target and $manager.
+find_installation() {
+    [ "$(id -u)" -eq 0 ] || fail "only root can change the schedule. Run the command with sudo"
+    name=$(value settings.txt name)
+    case $name in '' | *[!a-z0-9-]*) fail "name in $kit/settings.txt is damaged" ;; esac
+    target=/etc/bursar-backup/$name
+    if [ ! -f "$kit/bursar-backup-$name.timer" ]; then
+        fail "this directory has no schedule. Create one with: bursar credential add DEVICE --schedule daily --path PATH --out DIRECTORY"
+    elif [ -d /run/systemd/system ]; then
+        manager=systemd
+    elif command -v launchctl >/dev/null; then
+        manager=launchd
+    else
+        fail "this device has neither systemd nor launchd. Run $kit/backup.sh init, and call $kit/backup.sh from cron"
+    fi
+}
+
+# The settings of an earlier installation are replaced. Its password and its excludes stay.
+copy_to_target() {
+    (umask 077; mkdir -p "$target")
+    for file in backup.sh bursar.env ca.crt settings.txt paths.txt "bursar-backup-$name.service" "bursar-backup-$name.timer" "bursar-backup-$name.plist"; do
+        save "$target/$file" <"$kit/$file"
+    done
+    for file in password excludes.txt; do
+        [ -f "$target/$file" ] || [ ! -f "$kit/$file" ] || save "$target/$file" <"$kit/$file"
+    done
+    chmod 700 "$target/backup.sh"
+    ln -sf "$program" "$target/restic"
+}
+
+# A timer has no environment, so it needs the password in the file.
+keep_given_password() {
+    if [ -n "${RESTIC_PASSWORD_COMMAND:-}" ]; then
+        given=$(sh -c "$RESTIC_PASSWORD_COMMAND")
+    elif [ -n "${RESTIC_PASSWORD_FILE:-}" ]; then
+        given=$(cat "$RESTIC_PASSWORD_FILE")
+    else
+        given=$RESTIC_PASSWORD
+    fi
+    printf '%s\n' "$given" | save "$kit/password"
+    unset RESTIC_PASSWORD RESTIC_PASSWORD_FILE RESTIC_PASSWORD_COMMAND
+    use_password
+    opens || fail "the password in $kit/password does not open the repository. Set RESTIC_PASSWORD, and try again"
+}
+
+install_kit() {
+    find_installation
+    [ "$kit" -ef "$target" ] || copy_to_target
+    kit=$target
+    init
+    keep_given_password
+
+    has_key=$(run key list | grep -c ' recovery ' || true)
+    if [ -n "$1" ]; then
+        add_recovery_key "$1"
+    elif [ "$has_key" -eq 0 ] && [ -t 0 ] && [ -t 1 ]; then
+        printf 'If this device is lost, so is its password. Show a recovery key, to keep elsewhere? [Y/n] ' >&2
+        read -r answer || answer=n
+        case $answer in [nN]*) ;; *) add_recovery_key '' ;; esac
+    elif [ "$has_key" -eq 0 ]; then
+        say "warning: the password exists only on this device. Get a second one with: $kit/backup.sh add-recovery-key"
+    fi
+
+    unit=bursar-backup-$name
+    if [ $manager = systemd ]; then
+        install -m 644 "$kit/$unit.service" "$kit/$unit.timer" /etc/systemd/system
+        systemctl daemon-reload
+        systemctl enable --quiet "$unit.timer"
+        systemctl restart "$unit.timer"
+        systemctl start --no-block "$unit.service"
+        say "installed in $kit. The first backup starts now; follow it with: journalctl -f -u $unit"
+    else
+        install -m 644 "$kit/$unit.plist" /Library/LaunchDaemons
+        launchctl bootout "system/$unit" 2>/dev/null || true
+        launchctl bootstrap system "/Library/LaunchDaemons/$unit.plist"
+        say "installed in $kit. The first backup starts now; follow it with: tail -f /var/log/$unit.log"
+        say "Give /bin/sh Full Disk Access in the system settings, or the backup lacks protected folders."
+    fi
+}
+
+uninstall_kit() {
+    find_installation
+    unit=bursar-backup-$name
+    if [ $manager = systemd ]; then
+        systemctl disable --now --quiet "$unit.timer" || true
+        rm -f "/etc/systemd/system/$unit.service" "/etc/systemd/system/$unit.timer"
+        systemctl daemon-reload
+    else
+        launchctl bootout "system/$unit" || true
+        rm -f "/Library/LaunchDaemons/$unit.plist"
+    fi
+    say "ended the schedule. $target stays, because it has the password"
+}
+
+restore() {
+    # restic would overwrite newer files without a question.
+    [ -z "$(ls -A -- "$1" 2>/dev/null)" ] || fail "$1 is not empty. Choose a new directory"
+    use_password
+    run restore "$2" --target "$1"
+}
+
+case ${1:-backup} in -h | --help | help) usage ;; uninstall) ;; *) find_restic ;; esac
+case ${1:-backup}:$# in
+backup:[01]) back_up ;;
+init:1) init ;;
+install:1) install_kit '' ;;
+install:3) [ "$2" = --recovery-key ] || usage; install_kit "$3" ;;
+uninstall:1) uninstall_kit ;;
+add-recovery-key:[12]) add_recovery_key "${2:-}" ;;
+snapshots:1) use_password; run snapshots ;;
+restore:[23]) restore "$2" "${3:-latest}" ;;
+restic:*) shift; use_password; run "$@" ;;
+*) usage ;;
+esac

@@ -1,0 +1,101 @@
+//! `bursar setup`, with processes in the background. `systemd.rs` runs it with the package.
+
+use std::{fs, net::TcpListener};
+
+use bursar::demo::ports::take_block;
+use bursar_testing::scaled;
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::support::{
+    leftovers,
+    restic::{restic, restic_in_path},
+    shell::Shell,
+    until,
+};
+
+struct Machine {
+    shell: Shell,
+    first_port: u16,
+    folder: TempDir,
+}
+
+impl Machine {
+    fn new() -> Self {
+        let folder = tempfile::tempdir().expect("a temporary directory");
+        leftovers::register_folder(folder.path());
+        let first_port = take_block(folder.path()).expect("free ports");
+        Self { shell: Shell::in_folder(folder.path()), first_port, folder }
+    }
+
+    fn setup(&self) -> String {
+        format!("bursar setup --dir fleet --address localhost --store-point 'disk 1' --first-port {}", self.first_port)
+    }
+
+    fn count(&self, list: &str) -> usize {
+        let listed: Value = serde_json::from_str(&self.shell.output_of(&format!("bursar {list} list -o json"))).expect("JSON");
+        listed.as_array().or(listed["items"].as_array()).expect("a list").len()
+    }
+
+    fn assert_is_one_fleet(&self) {
+        for list in ["destination", "server", "store-point", "user"] {
+            assert_eq!(self.count(list), 1, "{list}");
+        }
+        self.shell.output_of("BURSAR_CONFIG=other.toml bursar login --url \"$(bursar setup --dir fleet --json | sed -n 's/.*\"url\": \"\\(.*\\)\".*/\\1/p')\" \
+             --ca-file fleet/authority/ca.crt --user admin --password-file fleet/authority/first-password");
+    }
+
+    fn kill_processes(&self) {
+        self.shell.run("kill -KILL $(cat fleet/authority/lock fleet/storage/lock)");
+    }
+}
+
+impl Drop for Machine {
+    fn drop(&mut self) {
+        self.kill_processes();
+    }
+}
+
+#[test]
+fn setup_leads_to_a_backup_and_can_be_repeated() {
+    let mut machine = Machine::new();
+    let printed = machine.shell.output_of(&machine.setup());
+    assert!(printed.contains(&format!("https://localhost:{}/console/", machine.first_port + 2)), "{printed}");
+
+    machine.shell.output_of(printed.lines().last().expect("the next command"));
+    machine.shell.export(&restic_in_path());
+    machine.shell.output_of(&restic("laptop", "init"));
+
+    // As after a reboot.
+    machine.kill_processes();
+    machine.shell.output_of(&machine.setup());
+    machine.shell.output_of(&restic("laptop", "snapshots"));
+    machine.assert_is_one_fleet();
+    machine.shell.assert_fails(5, "bursar setup --dir fleet --address 127.0.0.1", &["was set up at localhost"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn setup_continues_after_a_kill_at_each_step() {
+    let steps =
+        ["initialised cluster", "node runs", "first administrator", "the destination", "the storage server", "the store point"];
+    for _ in 0..scaled(1, 5) {
+        let machine = Machine::new();
+        for step in steps {
+            let mut setup = machine.shell.start(&machine.setup(), "setup.log");
+            until(step, async || (setup.messages().contains(step) || setup.exit_status().is_some()).then_some(())).await;
+            assert!(setup.exit_status().is_none_or(|status| status.success()), "{}", setup.messages());
+        }
+        machine.shell.output_of(&machine.setup());
+        machine.assert_is_one_fleet();
+    }
+}
+
+#[test]
+fn mistake_shows_before_the_cluster_exists() {
+    let machine = Machine::new();
+    machine.shell.assert_fails(2, "bursar setup --dir fleet", &["--address HOST is required"]);
+    machine.shell.assert_fails(2, "bursar setup --dir fleet --address localhost", &["--store-point PATH is required"]);
+    let _taken = TcpListener::bind(("0.0.0.0", machine.first_port + 3)).expect("a free port");
+    machine.shell.assert_fails(1, &machine.setup(), &[&format!("port {}", machine.first_port + 3), "--first-port"]);
+    assert_eq!(fs::read_dir(machine.folder.path().join("fleet")).expect("a directory").count(), 0);
+}
