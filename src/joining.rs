@@ -64,7 +64,7 @@ impl JoiningError {
             Self::WrongDirectory(_) | Self::Server(TokenJoinError::Init(InitError::Settings(_))) => 2,
             Self::Server(TokenJoinError::Refused(refusal)) if refusal.code.starts_with("join_token_") => 3,
             Self::Removed(_) => 4,
-            Self::Server(TokenJoinError::Refused(_)) => 5,
+            Self::Server(TokenJoinError::Refused(_) | TokenJoinError::HasLicense(_)) => 5,
             Self::Server(_) | Self::NoRoute(_) | Self::Start(_) | Self::Interrupted(_) => 1,
         }
     }
@@ -102,7 +102,8 @@ pub async fn join_server(world: &World, arguments: &JoinServer) -> Result<(), Jo
     match membership(world, &arguments.dir)? {
         // The token is not read: after a restart, it may have expired or be gone.
         Some(Membership { server, cluster, .. }) => {
-            println!("This machine is {server} of cluster {cluster} already, so the join token is not used.");
+            println!("The data directory belongs to {server} of cluster {cluster}, so the join token is not used.");
+            println!("If `bursar server list` does not show that server, join with an empty data directory.");
         }
         None => {
             let invitation = authority::read_invitation(&*world.files, &arguments.token_file)?;
@@ -113,6 +114,9 @@ pub async fn join_server(world: &World, arguments: &JoinServer) -> Result<(), Jo
             let Admitted { name, destination, .. } = &new.admitted;
             let message = format!("This machine joined “{destination}” as the storage server “{name}”, at {address}.");
             println!("{}", escape_control_in_lines(&message));
+            if arguments.name.as_ref().is_some_and(|given| given != name) {
+                eprintln!("warning: --name was not used, because the join token has a name");
+            }
         }
     }
     let mut service = Service::new(Owner::StorageServer, &arguments.dir);
@@ -121,14 +125,16 @@ pub async fn join_server(world: &World, arguments: &JoinServer) -> Result<(), Jo
     }
     if let Some(unit) = service.unit() {
         service.start(world)?;
-        if let Some(joined) = joined {
+        if let Some(joined) = &joined {
             until_signal(joined.until_online()).await??;
         }
         println!("The service {unit} is running.");
     } else if !service.is_running(world) {
         println!("Start it with:\n  {}", service.start_command());
     }
-    println!("Next, give it a disk:\n  bursar store-point add --server SERVER --path PATH NAME");
+    if joined.is_some() {
+        println!("Next, give it a disk:\n  bursar store-point add --server SERVER --path PATH NAME");
+    }
     Ok(())
 }
 

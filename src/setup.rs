@@ -10,6 +10,7 @@ mod storage;
 
 use std::{
     fs,
+    net::ToSocketAddrs,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -65,12 +66,15 @@ pub async fn run(world: &World, arguments: &Setup) -> Result<(), SetupError> {
     let password_file = administrator::ensure_user(&machine, &login.client, &arguments.user).await?;
 
     let destination = storage::destination_name(&login.client, &server).await?;
+    if !destination.eq_ignore_ascii_case(&arguments.destination) {
+        eprintln!("note: the storage server belongs to the destination “{destination}” already");
+    }
     let console = format!("{url}/console/");
     let next =
         format!("bursar device add laptop --destination {} --out laptop --schedule daily --path /home", quoted(&destination));
     if arguments.json {
         let document = json!({
-            "url": url.to_string(), "console": console, "user": arguments.user, "password_file": password_file,
+            "url": url.to_string(), "console": console, "user": password_file.as_ref().map(|_| &arguments.user), "password_file": password_file,
             "context": login.context, "destination": destination, "ca_file": machine.ca_file(),
             "authority_directory": machine.node.directory, "storage_directory": machine.server.directory,
         });
@@ -130,6 +134,9 @@ impl<'m> Machine<'m> {
         let at = |port| Address::new(host, port).expect("the host was parsed");
         let Ports { node_peer, api, node_control, server_peer, transfer, server_control } = ports;
         self.require_own_address(&[node_peer, api, node_control, server_peer, transfer, server_control].map(at)).await?;
+        if (host, api).to_socket_addrs().is_ok_and(|mut found| found.all(|address| address.ip().is_loopback())) {
+            eprintln!("warning: {host} is a loopback address here. Check that other machines can reach this one under that name");
+        }
         let addresses = Addresses {
             peer_address: at(node_peer),
             api_address: at(api),

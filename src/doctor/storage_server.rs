@@ -29,6 +29,8 @@ const DISK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout of a connection attempt.
 const PORT_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// The peer, transfer and control ports.
+const PORTS_AT_START: usize = 3;
 const PORT_REMEDY: &str = "stop it, or set another port in bursar.toml";
 
 /// Reported if a server has files, but no identity.
@@ -220,15 +222,13 @@ async fn examine_ports(world: &World, listen: &Listen, is_running: bool, report:
             check_port_free(&*world.network, check, address).await
         });
     }
-    // A server opens its ports in this order, and waits for one that is in use. So it is the last one that answers.
-    let first_silent = findings.iter().position(|finding| !finding.has_passed());
-    if let Some(taken) = first_silent.filter(|_| is_running).and_then(|index| index.checked_sub(1)) {
-        let (check, address) = ports[taken];
-        findings.truncate(taken);
-        findings.push(Finding::failed(
-            check,
-            format!("{address} is in use by another program, so the server cannot start: {PORT_REMEDY}"),
-        ));
+    // A starting server opens its ports in this order, and waits at one that another program uses. The device port is left out,
+    // because it is also silent if it was added after the start.
+    let first_silent = findings.iter().take(PORTS_AT_START).position(|finding| !finding.has_passed());
+    if let Some(suspect) = first_silent.filter(|_| is_running).and_then(|index| index.checked_sub(1)) {
+        let (check, address) = ports[suspect];
+        let detail = format!("{address} may be in use by another program, for which the server waits: {PORT_REMEDY}");
+        findings[suspect] = Finding::failed(check, detail);
     }
     findings.into_iter().for_each(|finding| report.add(finding));
 }

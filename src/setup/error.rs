@@ -17,7 +17,7 @@ use crate::{
 };
 
 const HELP: &str = "bursar setup --help";
-const REPEAT: &str = "Correct this, and run `bursar setup` again. It continues where it has stopped.";
+const REPEAT: &str = "Correct this, and run `bursar setup` again. It continues where it stopped.";
 
 #[derive(Debug, thiserror::Error)]
 pub enum SetupError {

@@ -5,6 +5,7 @@ use std::{
     io,
     os::unix::fs::{MetadataExt, PermissionsExt, chown},
     path::{self, Path, PathBuf},
+    time::Duration,
 };
 
 use bursar_agent::Advertised;
@@ -20,6 +21,7 @@ use bursar_wire::{
     store_points::{CreateStorePoint, CreatedStorePoint, StorePoint, StorePointCondition},
 };
 use serde::de::DeserializeOwned;
+use tokio::time::Instant;
 
 use super::{Machine, SetupError, TIMEOUT, questions};
 use crate::{
@@ -64,11 +66,14 @@ pub(super) async fn ensure_server(
         return Err(SetupError::ServerOfAnotherFleet(directory));
     }
     machine.server.start(machine.world)?;
+    let started = Instant::now();
     let path = format!("servers/{}", member.server.0);
-    // After a reboot, the ledger still calls it online, so only a heartbeat shows that it runs.
+    // The ledger calls it online for some time after its process has ended, so only a new heartbeat shows that it runs.
     let is_online = async || {
-        let details: ServerDetails = read(client, &path).await?;
-        Ok(details.server.condition == ServerCondition::Online && details.observed.is_some())
+        let waited = started.elapsed();
+        let ServerDetails { server, observed, .. } = read(client, &path).await?;
+        Ok(server.condition == ServerCondition::Online
+            && observed.is_some_and(|it| Duration::from_millis(it.heard_ms_ago) < waited))
     };
     machine.wait_until("the storage server is not online", is_online).await?;
     let server = read::<ServerDetails>(client, &path).await?.server;
@@ -94,7 +99,7 @@ async fn ensure_destination(client: &Client, name: &str, address: &Address) -> R
         let request = SetResticSettings { address: Some(address.to_string()), ca_certificate, trash_seconds };
         client.put(&path, &request, Change { if_match: Some(etag), ..Change::default() }).await?;
     }
-    eprintln!("the destination “{}” exists", destination.name);
+    eprintln!("the destination “{}” is ready", destination.name);
     Ok(destination.id)
 }
 

@@ -4,11 +4,13 @@ import base64
 import collections
 import dataclasses
 import html.parser
+import io
 import json
 import pathlib
 import re
 import shlex
 import shutil
+import tarfile
 import time
 import unittest.mock
 import urllib.parse
@@ -257,6 +259,8 @@ def settings_cases(fleet):
 def member_cases(fleet):
     yield Case("invite-member", {"expires_in_seconds": "90m", "name": TEXT, "site": DUBLIN, "non_voting": True}, clock=["expires_at"])
     yield Case("revoke-invitation?id=4")
+    yield Case("invite-server", {"destination": MAIN, "name": TEXT, "expires_in_seconds": "90m"}, clock=["expires_at"])
+    yield Case("revoke-server-invitation?id=5")
     yield Case("edit-member?id=3", {"name": TEXT, "site": FRANKFURT})
     yield Case("edit-member?id=3", {"name": "", "site": ""})
     yield Case("leader-sites", {"sites": [FRANKFURT, DUBLIN]})
@@ -355,10 +359,11 @@ def repository_cases(fleet):
 
     # Reports of the server move the cursors between the dry run and the change.
     issued = {"clock": ["issued_at"], "random": ["guid", "copy", "name", "secret", "issued", "requested", "terms"]}
-    yield Case("add-device", {"name": TEXT, "destination": MAIN, "group": group, "access": "append"}, **issued)
+    kit = {"kit/schedule": "manual", "kit/paths": "/home\n/srv/two words", "kit/keep": "all"}
+    yield Case("add-device", {"name": TEXT, "destination": MAIN, "group": group, "access": "append", **kit}, **issued)
     contents.wait_for_archive(fleet, 1)
     earlier = time.strftime("%Y-%m-%d %H:%M", time.gmtime(time.time() - 60))
-    yield Case("issue-credential?id=1", {"destination": MAIN, "access": "restore", "at": earlier}, **issued)
+    yield Case("issue-credential?id=1", {"destination": MAIN, "access": "restore", "at": earlier, **kit}, **issued)
     yield Case("revoke-credential?id=1", {"credential": 2}, **issued)
     yield Case("set-archive-quota?id=1", {"quota_inherited": False, "quota_bytes": "1 GB"}, **issued)
 
@@ -614,6 +619,21 @@ def test_each_dialog_equals_its_command(tmp_path, tmp_path_factory, receivers, s
     assert actions - inputs.keys() == WITHOUT_CASE.keys(), "each action needs either a case or a reason"
     unchanged = {f"{action} {name}" for action in inputs for name in inputs[action] - changed[action]}
     assert not unchanged, "no case changes these fields"
+
+
+def test_dialog_gives_the_kit_of_its_command(fleet, tmp_path):
+    operator = Operator(fleet)
+    values = {"name": TEXT, "destination": MAIN, "kit/schedule": "daily", "kit/paths": "/home\r\n/srv/two words\r\n", "kit/keep": "7d"}
+    page = operator.submit("add-device", operator.open("add-device").fill(values), "apply").text
+    archive = base64.b64decode(re.search(r'download="[^"]+\.tar" href="data:[^,]+,([^"]+)"', page)[1])
+    with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
+        files = {pathlib.PurePath(member.name).name: tar.extractfile(member).read() for member in tar}
+
+    kit = tmp_path / "kit"
+    fleet.cli("credential", "add", "id:1", "--schedule", "daily", "--path", "/home", "--path", "/srv/two words", "--keep", "7d", "--out", str(kit))
+    expected = {file.name: file.read_bytes() for file in kit.iterdir() if file.name != "restic.env"}
+    assert b"RESTIC_REPOSITORY=rest:https://" in files["bursar.env"]
+    assert files == expected | {"bursar.env": files["bursar.env"]}
 
 
 # The last value is the wrong one.

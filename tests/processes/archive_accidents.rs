@@ -59,7 +59,7 @@ impl Scene {
         let id = self.archive.home.store_point;
         let (server, directory) = (&mut self.vault.servers[id as usize - 1], &self.vault.directories[&id]);
         server.kill();
-        delete_directory(&directory);
+        delete_directory(directory);
         copy_folder(snapshot, directory);
         server.start();
     }

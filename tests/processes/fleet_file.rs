@@ -114,6 +114,9 @@ async fn wrong_file_is_refused_with_its_line() {
         (4, "must be from 0 s to", "[destination.other]\ntrash = '9999d'"),
         (4, "`restore-points`", "[destination.other]\nrestore-points = '500w'"),
         (4, "a host and a port", "[destination.other]\naddress = 'backup'"),
+        (4, "`min` for minutes", "[destination.other]\ntrash = '6m'"),
+        (4, "must have a unit", "[device-group.Servers]\nquota = 500"),
+        (3, "unknown site “Olso”", "[site.Oslo]\nrenamed-from = 'Olso'"),
         (4, "unknown site “Olso”", "[destination.vault]\nsite = 'Olso'"),
         (4, "another destination", "[destination.vault]\nmirror-to = 'Vault'"),
         (4, "needs a destination in `mirror-to`", "[destination.vault]\nmirror-rate = '1MB'"),
@@ -131,6 +134,8 @@ async fn wrong_file_is_refused_with_its_line() {
         assert!(!refused.status.success() && errors.contains(&format!("fleet.toml, line {line}: ")), "{wrong}: {errors}");
         assert!(errors.contains(problem), "{wrong}: {errors}");
     }
+    save(&fleet, "");
+    shell.assert_fails(2, DIFF, &["describes no object"]);
     assert_eq!(shell.output_of("bursar fleet export"), before);
 }
 
@@ -156,13 +161,32 @@ async fn file_cannot_reduce_the_protection_of_archives() {
         shell.assert_fails(5, APPLY, &["line 2", &format!("next: bursar destination {command}")]);
         shell.errors_of(11, DIFF);
     }
+
+    save(&vault.fleet, "[destination.offsite]\nsite = 'id:1'\ntrash = '3000d'\ntrash-lock = true");
+    shell.assert_fails(0, "bursar fleet apply fleet.toml --dry-run", &["Turning the lock off takes 3000 d", "same_site"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn operator_of_a_site_has_a_file_of_that_site() {
+    let vault = Vault::with_offsite(1, 1).await;
+    let mut shell = Manual::of(&vault.fleet, &[]).shell;
+    vault.mirror("");
+    shell.output_of("bursar token add site --service --grant 'Site operator@site:id:1' --out site.token");
+    shell.export("export BURSAR_TOKEN_FILE=site.token");
+
+    shell.assert_fails(0, "bursar fleet export --out fleet.toml", &["the tables `user` are missing"]);
+    let exported = shell.output_of("cat fleet.toml");
+    assert!(exported.contains("mirror-to = \"id:2\"") && !exported.contains("offsite"), "{exported}");
+    save(&vault.fleet, exported.replace("offered = true", "offered = false"));
+    shell.errors_of(11, DIFF);
+    shell.output_of(&format!("{APPLY} && {DIFF}"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn apply_converges_although_it_or_the_leader_is_killed() {
     let mut fleet = Fleet::start();
     let shell = Manual::of(&fleet, &[]).shell;
-    let count = scaled(12, 60);
+    let count = scaled(25, 60);
     save(&fleet, many_objects(count));
     for round in 0.. {
         let revision = async |fleet: &Fleet| read::<Status>(&fleet.client(), "status").await.revision;
@@ -176,7 +200,7 @@ async fn apply_converges_although_it_or_the_leader_is_killed() {
             fleet.restart(leader);
         }
         if let Some(status) = apply.exit_status() {
-            assert!(status.success() && round > 0, "round {round}: {}", apply.messages());
+            assert!(status.success() && round > 2, "round {round}: {}", apply.messages());
             break;
         }
     }

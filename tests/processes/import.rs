@@ -2,6 +2,7 @@
 
 use bursar_testing::scaled;
 use bursar_wire::{moves::MoveStage, repositories::CredentialList};
+use rustix::process::Signal;
 
 use crate::support::{
     archives::read,
@@ -40,8 +41,19 @@ async fn import_yields_the_same_files_after_a_kill_and_a_move() {
     drop(import);
     assert_eq!(valid_credentials(&laptop).await, 2, "the import was killed before its end");
 
+    // The archive moves, and the source gets another snapshot, while the second attempt is paused.
+    let uploaded = file_names(&home).len();
     let mut import = laptop.shell.start(IMPORT, "import.log");
-    laptop.move_away(MoveStage::Cleaned).await;
+    until("it continues", async || (file_names(&home).len() > uploaded + 10).then_some(())).await;
+    import.signal(Signal::STOP);
+    laptop.shell.output_of("echo later >files/second && restic --no-cache -r source backup files");
+    laptop.move_away(MoveStage::Switched).await;
+    import.expect_running();
+    import.signal(Signal::CONT);
+    assert_eq!(import.ended().await.code(), Some(5), "{}", import.messages());
+    assert!(import.messages().contains("has changed during the import"), "{}", import.messages());
+
+    let mut import = laptop.shell.start(IMPORT, "import.log");
     assert!(import.ended().await.success(), "{}", import.messages());
     assert!(import.messages().contains("count as a backup of today"), "{}", import.messages());
     assert_eq!(valid_credentials(&laptop).await, 1);

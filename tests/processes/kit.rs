@@ -36,13 +36,31 @@ impl Device {
     fn assert_round_trip(&self, interpreter: &str, file: &str) {
         let script = format!("{interpreter} 'moved kit/{file}'");
         self.shell.assert_fails(1, &script, &["there is no password"]);
+        // As /home is on some systems.
+        self.shell.output_of("mv files linked && ln -s linked files");
         self.shell.output_of(&format!("{script} init && {script} && {script} add-recovery-key recovery.key"));
         self.shell.output_of(r#"bursar credential add "$ODD" --access restore --schedule manual --out rescue"#);
         let restore = format!("RESTIC_PASSWORD_FILE=recovery.key {interpreter} rescue/{file} restore restored");
         self.shell.output_of(&restore);
-        self.shell.output_of(r#"diff -r files "restored$PWD/files" && diff -r "$ODD" "restored$PWD/$ODD""#);
+        self.shell.output_of(r#"diff -r linked "restored$PWD/linked" && diff -r "$ODD" "restored$PWD/$ODD""#);
         self.shell.assert_fails(1, &restore, &["is not empty"]);
         assert_eq!(self.shell.output_of("find . -name injected"), "");
+
+        // As the mount point of a disk that has failed.
+        self.shell.output_of("rm linked/letter");
+        self.shell.assert_fails(3, &script, &["/files does not exist, or is empty"]);
+        self.shell.assert_fails(1, &format!("{script} restore later"), &["does not have all paths"]);
+
+        self.shell.output_of("echo 'keep-montly = 99' >>'moved kit/settings.txt'");
+        self.shell.assert_fails(1, &script, &["keep-montly"]);
+
+        // A new device gets its own password, although its first attempt lacks the recovery key.
+        self.shell.output_of(r#"bursar credential add "$ODD" --schedule manual --path "$PWD/$ODD" --out new"#);
+        let new = format!("{interpreter} new/{file}");
+        self.shell.assert_fails(1, &format!("{new} init"), &["set RESTIC_PASSWORD"]);
+        self.shell.output_of(&format!(
+            "RESTIC_PASSWORD_FILE=recovery.key {new} init && {new} snapshots && ! grep -rFf recovery.key new"
+        ));
     }
 }
 
@@ -72,8 +90,8 @@ async fn only_a_complete_backup_removes_old_ones() {
     let shell = &device.shell;
     shell.output_of(&format!("{SCRIPT} init"));
     let old = format!(r#"{SCRIPT} restic backup "$PWD/files" "$PWD/$ODD" --time"#);
-    shell.output_of(&format!("{old} '2020-01-01 00:00:00' --tag scheduled && {old} '2020-01-02 00:00:00' --tag scheduled"));
-    shell.output_of(&format!("{old} '2019-01-01 00:00:00'"));
+    shell.output_of(&format!("{old} '2020-01-01 00:00:00' --tag bursar-kit && {old} '2020-01-02 00:00:00' --tag bursar-kit"));
+    shell.output_of(&format!("{old} '2019-01-01 00:00:00' --tag scheduled"));
 
     shell.output_of("mv files away");
     shell.assert_fails(3, SCRIPT, &["/files does not exist", "older ones are kept"]);

@@ -56,8 +56,8 @@ impl Drop for Machine {
     }
 }
 
-#[test]
-fn setup_leads_to_a_backup_and_can_be_repeated() {
+#[tokio::test(flavor = "multi_thread")]
+async fn setup_leads_to_a_backup_and_can_be_repeated() {
     let mut machine = Machine::new();
     let printed = machine.shell.output_of(&machine.setup());
     assert!(printed.contains(&format!("https://localhost:{}/console/", machine.first_port + 2)), "{printed}");
@@ -71,7 +71,13 @@ fn setup_leads_to_a_backup_and_can_be_repeated() {
     machine.shell.output_of(&machine.setup());
     machine.shell.output_of(&restic("laptop", "snapshots"));
     machine.assert_is_one_fleet();
+    assert!(machine.shell.output_of("bursar status").contains(" 0 open invitations"));
     machine.shell.assert_fails(5, "bursar setup --dir fleet --address 127.0.0.1", &["was set up at localhost"]);
+
+    // The node still has a heartbeat of the former process.
+    machine.shell.output_of("kill -KILL $(cat fleet/storage/lock) && flock fleet/storage/lock true");
+    let _taken = until("the port is free", async || TcpListener::bind(("0.0.0.0", machine.first_port + 3)).ok()).await;
+    machine.shell.assert_fails(1, &machine.setup(), &["has ended", "storage.log"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -80,11 +86,14 @@ async fn setup_continues_after_a_kill_at_each_step() {
         ["initialised cluster", "node runs", "first administrator", "the destination", "the storage server", "the store point"];
     for _ in 0..scaled(1, 5) {
         let machine = Machine::new();
+        let mut kills = 0;
         for step in steps {
             let mut setup = machine.shell.start(&machine.setup(), "setup.log");
             until(step, async || (setup.messages().contains(step) || setup.exit_status().is_some()).then_some(())).await;
             assert!(setup.exit_status().is_none_or(|status| status.success()), "{}", setup.messages());
+            kills += usize::from(setup.exit_status().is_none());
         }
+        assert!(kills >= 4, "only {kills} attempts were killed");
         machine.shell.output_of(&machine.setup());
         machine.assert_is_one_fleet();
     }

@@ -11,6 +11,7 @@ use crate::support::{
 };
 
 const README: &str = include_str!("../../README.md");
+const INSTALL: &str = include_str!("../../docs/operations/install.md");
 const TUTORIAL: &str = include_str!("../../docs/operations/tutorial.md");
 /// Succeeds once a backup of this boot has succeeded.
 const FINISHED: &str = "journalctl -b -u 'bursar-backup-*' | grep 'Finished bursar-backup'";
@@ -62,6 +63,19 @@ async fn back_up_by_the_timer(machines: &mut [Machine]) {
     let secret = "$(sed -n 's|^RESTIC_REPOSITORY=.*:\\(.*\\)@.*|\\1|p' laptop/bursar.env)";
     laptop.run(&format!("test -n \"{secret}\" && ! journalctl | grep -F \"{secret}\""));
     laptop.run("systemd-run --wait --pipe -p EnvironmentFile=/root/shared/laptop/bursar.env printenv RESTIC_REPOSITORY");
+
+    // Neither a kit with a revoked credential nor one with fewer paths and a shorter retention harms the installation.
+    first.run("bursar credential add laptop --schedule hourly --path /etc --keep 1d,3y --out later");
+    first.run(
+        "bursar credential add laptop --schedule daily --path /home --out revoked && bursar credential revoke laptop 3 --yes",
+    );
+    laptop.until("RESTIC_PASSWORD_FILE=recovery.key sh revoked/backup.sh snapshots 2>&1 | grep 401").await;
+    laptop.run("! sh revoked/backup.sh install && /etc/bursar-backup/*/backup.sh snapshots");
+    laptop.run("cp /usr/bin/restic later && RESTIC_PASSWORD_FILE=recovery.key sh later/backup.sh install && rm -r later");
+    let installed = laptop.run("cd /etc/bursar-backup/* && cat paths.txt && grep -v '^#' settings.txt | tail -n 4");
+    assert_eq!(installed, "/home\n/etc\nkeep-daily = 14\nkeep-weekly = 8\nkeep-monthly = 12\nkeep-yearly = 3\n");
+    laptop.until(&format!("{FINISHED} | wc -l | grep -x 2")).await;
+    laptop.run("/etc/bursar-backup/*/backup.sh uninstall && test -z \"$(systemctl list-timers --no-legend 'bursar*')\"");
     laptop.shut_down().await;
 }
 
@@ -82,17 +96,23 @@ async fn check_the_units(machines: &[Machine]) {
     let [first, second, third, ..] = machines else { panic!("five machines") };
     // The documented line, while the share is missing.
     third.run("mkdir /etc/systemd/system/bursar-authority.service.d");
-    let line = "[Service]\nReadWritePaths=-/mnt/share\n";
+    let documented = INSTALL.split('`').find(|code| code.starts_with("ReadWritePaths=")).expect("a line of the manual");
+    let line = format!("[Service]\n{documented}\n");
     fs::write(third.path("etc/systemd/system/bursar-authority.service.d/share.conf"), line).expect("the file");
     third.run("systemctl daemon-reload && systemctl restart bursar-authority");
 
     let refusal = first.run("mkdir /mnt/of-root && ! bursar store-point add --server backup-1 --path /mnt/of-root Other 2>&1");
     assert!(refusal.contains("chown bursar-storage: /mnt/of-root"), "{refusal}");
 
+    for node in [first, second, third] {
+        node.run("install -d -o bursar /mnt/backups");
+    }
+    first.run("bursar cluster backup keygen --out backup.key >backup.pub");
+    first.run("bursar cluster backup configure --recipient \"$(cat backup.pub)\" --directory /mnt/backups --every 1h");
+    first.until("bursar cluster backup status | grep 'ReadWritePaths=-/mnt/backups'").await;
+
     first.until("bursar cluster remove 3 --yes").await;
-    third
-        .until("systemctl show --value -p ActiveState,ConditionResult bursar-authority | xargs | grep -xE '(inactive|failed) no'")
-        .await;
+    third.until("systemctl show --value -p ActiveState bursar-authority | grep -x inactive").await;
     second.run("systemctl is-active bursar-authority bursar-storage-server && bursar doctor --dir /var/lib/bursar-storage");
 }
 

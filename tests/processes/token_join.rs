@@ -6,7 +6,8 @@ use bursar_testing::scaled;
 use bursar_wire::servers::{Server, ServerCondition};
 
 use crate::support::{
-    Fleet, archives::list, free_addresses, manual::Manual, namespaces::Blocked, network::Network, shell::Shell, until,
+    Fleet, archives::list, free_addresses, manual::Manual, members::NodeAddresses, namespaces::Blocked, network::Network,
+    shell::Shell, until,
 };
 
 async fn fleet_with_token() -> (Fleet, Shell) {
@@ -85,6 +86,41 @@ async fn refusal_names_the_remedy_and_keeps_the_token() {
     );
     shell.assert_fails(3, &format!("{} --name store-3", join(fleet.folder(), "third")), &["bursar server invite"]);
     assert_eq!(servers(&fleet).await.len(), 2);
+
+    shell.output_of(
+        "bursar storage-server init --dir fourth --name own --primary-address own:4288 --license-key-file node/license.key",
+    );
+    let settings = shell.output_of("cat fourth/bursar.toml");
+    shell.assert_fails(5, &join(fleet.folder(), "fourth"), &["bursar server add"]);
+    assert_eq!(shell.output_of("cat fourth/bursar.toml"), settings);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn admitted_machine_must_keep_its_address() {
+    let (fleet, shell) = fleet_with_token().await;
+    let first = join(fleet.folder(), "machine");
+    shell.output_of(&first);
+    // As after a crash between the admission and the adoption.
+    shell.output_of("rm machine/membership.toml");
+    shell.assert_fails(5, &join(fleet.folder(), "machine"), &["was admitted at 127.0.0.1:", "bursar operation cancel 1"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn node_joins_once_and_restarts_without_the_token() {
+    let (fleet, shell) = fleet_with_token().await;
+    shell.output_of("bursar cluster invite --non-voting --out node.token");
+    let addresses = NodeAddresses::free(fleet.folder());
+    let dir = fleet.folder().join("second");
+    let command = format!(
+        "bursar authority join --run --token-file node.token {} --dir {}",
+        addresses.arguments().join(" "),
+        dir.display()
+    );
+    for log in ["first.log", "second.log"] {
+        let mut node = shell.start(&command, log);
+        assert!(until("the node starts", async || node.start_result()).await, "{}", node.messages());
+        shell.output_of("rm -f node.token");
+    }
 }
 
 #[test]

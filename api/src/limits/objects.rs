@@ -51,7 +51,7 @@ fn full_kind(state: &State, command: &Command, max: usize) -> Option<&'static st
             join_token::Command::Issue { .. }
             | join_token::Command::IssueWithProfile { .. }
             | join_token::Command::IssueForServer { .. },
-        ) => ("join tokens", has(state.join_tokens(), max, |row| !row.is_used())),
+        ) => ("join tokens", has(state.join_tokens(), max, |row| !row.is_used(state))),
         Command::ReleaseKey(release_key::Command::Add { .. }) => ("release keys", state.release_keys().len() >= max),
         Command::DeviceGroup(device_group::Command::Create { .. }) => ("device groups", state.device_groups().len() >= max),
         _ => return None,

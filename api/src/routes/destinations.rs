@@ -151,6 +151,17 @@ async fn read(Id(id): Id, read_request: ReadRequest<ReadQuery>) -> HandlerResult
     security(("token" = ["destination.edit"])),
     responses((status = 200, description = "The updated destination.", body = destinations::Destination)))]
 async fn edit(State(service): State<Service>, Id(id): Id, mutation: Mutation<EditDestination>) -> HandlerResult {
+    if let Some(site) = mutation.body.site.map(bursar_domain::SiteId).filter(|_| mutation.call.dry_run) {
+        let state = service.read_for_change(mutation.call.deadline).await?;
+        if let Some(current) = state.destinations().get(DestinationId(id))
+            && current.site != site
+            && super::mirror_settings::meets_copies(&state, current.id, site)
+            && let Ok(command) = mutation.body.clone().command(current)
+        {
+            let warnings = |_: &_, _: &_| vec![super::mirror_settings::same_site_warning()];
+            return service.change_with_preview(mutation.call, command, warnings).await;
+        }
+    }
     let edit = |current: &Destination| {
         let depends_on_current = mutation.body.depends_on_current();
         Ok(Edit { command: mutation.body.clone().command(current)?, depends_on_current })

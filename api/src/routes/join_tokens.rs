@@ -39,7 +39,7 @@ impl Resource for JoinToken {
     const READ: Permission = Permission::ClusterRead;
 
     const FIELDS: &'static [Field<Self>] =
-        &[Field::number("id", |token| token.id.0.to_string()), Field::flag("used", |token| token.is_used().to_string())];
+        &[Field::number("id", |token| token.id.0.to_string()), Field::flag_in_state("used", |token, state| token.is_used(state))];
 
     fn routes() -> OpenApiRouter<Service> {
         OpenApiRouter::new()
@@ -109,6 +109,8 @@ async fn read_invitation(Id(id): Id, read_request: ReadRequest<ReadQuery>) -> Ha
 }
 
 /// Revoke an unused join token.
+///
+/// The token of a storage server requires `storage.server.add` for its destination instead.
 #[utoipa::path(delete, path = "/api/v1/cluster/invitations/{id}", tag = "cluster", operation_id = "revoke_invitation",
     params(("id" = u64, Path)),
     security(("token" = ["cluster.member.invite"])),

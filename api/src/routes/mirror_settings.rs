@@ -92,10 +92,7 @@ fn warnings(state: &domain::State, id: DestinationId, settings: Option<Settings>
         Warning { code: "mirrors_expire".to_owned(), detail }
     });
     let site = |id| state.destinations().get(id).map(|row| row.site);
-    let same_site = target.filter(|target| site(*target) == site(id)).map(|_| Warning {
-        code: "same_site".to_owned(),
-        detail: "Both destinations are at one site, so the mirrors do not protect against its loss.".to_owned(),
-    });
+    let same_site = target.filter(|target| site(*target) == site(id)).map(|_| same_site_warning());
     let is_closed_too_long = |settings: &Settings| {
         settings.schedule.window.is_some_and(|window| u32::from(window.closed_minutes()) * 60 >= settings.lag_limit_seconds)
     };
@@ -104,6 +101,18 @@ fn warnings(state: &domain::State, id: DestinationId, settings: Option<Settings>
         detail: "The window is closed for longer than the lag limit, so the alert mirror_behind can fire every day.".to_owned(),
     });
     expiry.into_iter().chain(same_site).chain(late).collect()
+}
+
+pub(super) fn same_site_warning() -> Warning {
+    let detail = "Both destinations are at one site, so the mirrors do not protect against its loss.".to_owned();
+    Warning { code: "same_site".to_owned(), detail }
+}
+
+/// Whether a move to another site brings a destination together with its mirrors, or with the homes of the mirrors that it has.
+pub(super) fn meets_copies(state: &domain::State, id: DestinationId, site: domain::SiteId) -> bool {
+    let mirrors_to = |source, target| Settings::of(state, source).is_some_and(|settings| settings.target == target);
+    let mut at_site = state.destinations().iter().filter(|row| row.site == site);
+    at_site.any(|other| mirrors_to(id, other.id) || mirrors_to(other.id, id))
 }
 
 /// The settings without the name of a target that the caller may not see.

@@ -150,25 +150,29 @@ impl Kit {
         Ok(Self { schedule, paths, retention, time_limit_seconds })
     }
 
-    /// The command that starts the backups on Linux and macOS, or on Windows. `directory` is a word for the shell.
+    /// The commands that the operator runs on the device. `directory` is a word for the shell.
     pub fn commands(&self, directory: &str) -> Vec<String> {
-        let first = match self.schedule {
-            Schedule::Manual if self.paths.is_empty() => "snapshots",
-            Schedule::Manual => "init",
-            _ => "install",
-        };
         let is_for_windows = self.paths.first().is_some_and(|path| !path.starts_with('/'));
-        let script = match (is_for_windows, first) {
-            (true, _) => format!(r"powershell -ExecutionPolicy Bypass -File {directory}\backup.ps1"),
-            (false, "install") => format!("sudo sh {directory}/backup.sh"),
-            (false, _) => format!("sh {directory}/backup.sh"),
+        let script = match is_for_windows {
+            true => format!(r"powershell -ExecutionPolicy Bypass -File {directory}\backup.ps1"),
+            false => format!("sh {directory}/backup.sh"),
         };
-        let second = match first {
-            "snapshots" => Some(format!("{script} restore DIRECTORY")),
-            "init" => Some(script.clone()),
-            _ => None,
-        };
-        [format!("{script} {first}")].into_iter().chain(second).collect()
+        match self.schedule {
+            Schedule::Manual if self.paths.is_empty() => {
+                vec![format!("{script} snapshots"), format!("{script} restore DIRECTORY")]
+            }
+            Schedule::Manual => vec![format!("{script} init"), script],
+            _ if is_for_windows => vec![format!("{script} install")],
+            _ => vec![format!("sudo {script} install")],
+        }
+    }
+
+    /// What the operator must know besides the commands.
+    pub fn note(&self) -> Option<&'static str> {
+        (self.schedule == Schedule::Weekly).then_some(
+            "By default, a backup is overdue after 3 days. Allow more for this device's group, with `bursar device-group backup-policy \
+             GROUP --warn-after 8d --critical-after 15d`.",
+        )
     }
 
     /// The files beside those of [`credential_files`].
@@ -212,7 +216,7 @@ impl Kit {
              name = {name}\n\
              schedule = {}\n\
              time-limit-seconds = {}\n\
-             # One backup stays for so many days, weeks, months and years, and all of the last two days. With four zeros, all stay.\n\
+             # Keeps one backup for each day, week, month and year, up to these counts, and all of the last two days. Four zeros keep all.\n\
              keep-daily = {daily}\nkeep-weekly = {weekly}\nkeep-monthly = {monthly}\nkeep-yearly = {yearly}\n",
             self.schedule.as_str(),
             self.time_limit_seconds

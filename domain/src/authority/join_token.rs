@@ -67,9 +67,9 @@ impl JoinToken {
         now >= self.expires_at
     }
 
-    /// Whether a node or a storage server has used it.
-    pub fn is_used(&self) -> bool {
-        self.used_by.is_some() || self.server.as_ref().is_some_and(|server| server.used_by.is_some())
+    /// Whether it has added a node or a storage server, so that it can add no other.
+    pub fn is_used(&self, state: &State) -> bool {
+        self.used_by.is_some() || self.added_server(state).is_some()
     }
 
     /// The storage server that was added with it.

@@ -201,7 +201,7 @@ impl JoinDialer {
             link.writer.send(request).await.map_err(disconnected)?;
             link.reader.receive().await.map_err(disconnected)
         };
-        timeout(after, exchange).await.unwrap_or_else(|_elapsed| Err(format!("{address} did not answer in time")))
+        timeout(after, exchange).await.unwrap_or_else(|_elapsed| Err(format!("{address} did not respond in time")))
     }
 }
 

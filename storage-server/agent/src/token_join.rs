@@ -3,7 +3,11 @@
 //! The machine is initialised, waits for its adoption like any other, and meanwhile submits its own connection string. Each step
 //! can be repeated after an interruption.
 
-use std::{path::Path, sync::Arc, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
 use bursar_domain::{Hash, ServerGuid};
 use bursar_net::{CertificateError, CheckedSettings, FRAME_BYTES_MAX, Files, JoinDialer, MasterLicenseKey, StoreId, Transport};
@@ -28,6 +32,9 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Pause after all nodes were tried without success.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 const ONLINE_POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// No authority accepts the proof of this key. It marks the directories that a join has initialised, and may therefore change.
+const PLACEHOLDER_LICENSE_KEY: &str = "none: this machine joins with a token";
 
 /// The parameters of a join.
 pub struct TokenJoin<'j> {
@@ -67,10 +74,15 @@ pub enum TokenJoinError {
     )]
     NotAdopted(Duration),
     #[error(
-        "the server has joined, but the authority has no heartbeat of it after {} s. Check that this machine can reach the control \
+        "the server has joined, but the authority has received no heartbeat after {} s. Check that this machine can reach the control \
          ports of the authority nodes", .0.as_secs()
     )]
     NotOnline(Duration),
+    #[error(
+        "{} was initialised with the master license key. Add it with `bursar server add`, or join with an empty data directory",
+        .0.display()
+    )]
+    HasLicense(PathBuf),
 }
 
 impl From<DirectoryError> for TokenJoinError {
@@ -118,9 +130,13 @@ impl TokenJoin<'_> {
     /// Returns when the machine is a member. Its ports are closed again then.
     pub async fn run(self) -> Result<Joined, TokenJoinError> {
         self.settings.check().map_err(InitError::from)?;
-        let directory = Arc::new(self.open_or_init()?);
+        let license_key = MasterLicenseKey::parse(PLACEHOLDER_LICENSE_KEY).expect("it is long enough");
+        let directory = Arc::new(self.open_or_init(&license_key)?);
         let _lock = directory.lock()?;
         directory.require_not_member()?;
+        if directory.server()?.identity.license.public_key[..] != license_key.public_key() {
+            return Err(TokenJoinError::HasLicense(self.directory.to_owned()));
+        }
         self.correct_settings(&directory)?;
         let server = Arc::new(directory.server()?);
         let guid = server.identity.guid;
@@ -151,18 +167,16 @@ impl TokenJoin<'_> {
         Ok(Joined { admitted, application })
     }
 
-    fn open_or_init(&self) -> Result<DataDirectory, InitError> {
+    fn open_or_init(&self, license_key: &MasterLicenseKey) -> Result<DataDirectory, InitError> {
         let open = || DataDirectory::open(Arc::clone(&self.files), self.directory);
         match open() {
             Err(DirectoryError::NotInitialised(_)) => {}
             opened => return Ok(opened?),
         }
-        // No authority checks this proof. It still shows whether the identity and the key on the disk belong together.
-        let license_key = MasterLicenseKey::generate(&*self.environment.entropy);
         init(InitOptions {
             directory: self.directory,
             settings: self.settings.clone(),
-            license_key: &license_key,
+            license_key,
             program: &self.environment.program,
             files: Arc::clone(&self.files),
             clock: &*self.environment.clock,

@@ -371,7 +371,7 @@ impl Counts {
         let operations = || state.operations().iter().filter(move |operation| is_visible(operation.id.into()));
         let running = operations().filter(|operation| operation.status == operation::Status::Running).count();
         let nodes = state.authority_nodes().iter().filter(|node| node.intent.is_present() && is_visible(node.id.into()));
-        let invitations = state.join_tokens().iter().filter(|token| token.used_by.is_none() && is_visible(token.id.into()));
+        let invitations = state.join_tokens().iter().filter(|token| !token.is_used(state) && is_visible(token.id.into()));
         Self {
             authority_nodes: nodes.count() as u64,
             sites: state.sites().iter().filter(|site| is_visible(site.id.into())).count() as u64,

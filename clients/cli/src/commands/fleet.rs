@@ -27,7 +27,7 @@ use crate::{
 };
 use current::Fleet;
 use file::FleetFile;
-use plan::Plan;
+use plan::{Listing, Plan};
 
 /// Commands for the fleet file.
 #[derive(Subcommand, Clone, Debug)]
@@ -81,6 +81,7 @@ impl FleetCommand {
                 let export = export::write(&fleet);
                 output.write(export.text.as_bytes())?;
                 output.finish()?;
+                export.warnings.iter().try_for_each(|warning| session.console.eprintln(warning))?;
                 session.console.eprintln(&format!(
                     "exported {} at revision {}",
                     counted(export.objects, "object"),
@@ -99,7 +100,7 @@ impl Comparison {
         let fleet = Fleet::read(&session.client, None, Some(&file)).await?;
         let mut plan = Plan::new(&file, &fleet, self)?;
         plan.find_empty_destinations(&session.client).await;
-        plan.show(session)?;
+        plan.show(session, Listing::WithUnmanaged)?;
         if plan.steps.is_empty() {
             return Ok(());
         }
@@ -114,7 +115,7 @@ impl Comparison {
         plan.find_empty_destinations(&session.client).await;
         plan.require_allowed()?;
         let warnings = steps::check(&session.client, &mut plan).await?;
-        plan.show(session)?;
+        plan.show(session, Listing::Changes)?;
         if plan.steps.is_empty() {
             return Ok(());
         }

@@ -106,7 +106,7 @@ pub(super) fn started(state: &mut State, epoch: Epoch, cause: EpochCause, stamp:
     next.server += SKIPPED_STORAGE_IDS;
     next.store_point += SKIPPED_STORAGE_IDS;
     // They may have been used in the lost records.
-    let unused: Vec<_> = state.join_tokens().iter().filter(|token| !token.is_used()).map(|token| token.id).collect();
+    let unused: Vec<_> = state.join_tokens().iter().filter(|token| !token.is_used(state)).map(|token| token.id).collect();
     for token in unused {
         state.tables.join_tokens.remove(token);
     }

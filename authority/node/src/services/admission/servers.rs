@@ -22,7 +22,7 @@ impl JoinHandler {
         match self.admit_server(request).await {
             Ok(admitted) => AdmissionResponse::Admitted(admitted),
             Err(refusal) => {
-                warn!(refusal = refusal.reason, "join request rejected");
+                warn!(refusal = refusal.reason, "join request refused");
                 AdmissionResponse::Refused(refusal)
             }
         }
@@ -51,6 +51,21 @@ impl JoinHandler {
 
         let state = self.node.latest();
         let server = state.servers().find(&string.guid).ok_or_else(not_added_yet)?;
+        // A retry changes nothing in the ledger.
+        if let server::Condition::Joining { operation } = server.condition
+            && server.facts.addresses.primary.as_str() != string.primary_address.to_string()
+        {
+            return Err(AdmissionRefusal {
+                code: "address_differs".to_owned(),
+                reason: format!("this machine was admitted at {}", server.facts.addresses.primary),
+                remedy: format!(
+                    "Repeat the command with that --primary-address. Or run `bursar operation cancel {}`, and join with an empty data \
+                     directory and a new join token.",
+                    operation.0
+                ),
+                retryable: false,
+            });
+        }
         let destination = state.name_of(server.destination.into()).unwrap_or_default();
         Ok(Admitted {
             name: server.name.to_string(),
@@ -83,7 +98,7 @@ fn refused(refusal: Refusal) -> AdmissionRefusal {
             "Issue a new join token with `bursar server invite`.".to_owned()
         }
         Refusal::Rejected(Rejection::NameTaken { holder: ObjectRef::Server(holder), .. }) => format!(
-            "Choose another name with --name. If this machine is meant to replace that server, run `bursar storage-server init` \
+            "Choose another name with --name, or with a new join token if this one has the name. If this machine is meant to replace that server, run `bursar storage-server init` \
              with an empty data directory, and then `bursar server replace id:{}`.",
             holder.0
         ),

@@ -41,11 +41,11 @@ use crate::{
 use source::{Source, SourceFile};
 use target::Target;
 
-/// The order of the uploads. A snapshot needs its index, and an index its packs. The keys come late, because no client can open
-/// the repository without one: a prune would delete the packs that have no snapshot yet.
+/// The order of the uploads: a snapshot needs its index, and an index needs its packs. Without a key, no client can open the
+/// repository. So the keys come late, and no prune can delete packs whose snapshots have not arrived.
 const KINDS: [ObjectKind; 5] = [ObjectKind::Config, ObjectKind::Data, ObjectKind::Index, ObjectKind::Keys, ObjectKind::Snapshots];
 const CONCURRENT_UPLOADS: usize = 5;
-const REPEAT: &str = "Run the command again. It continues where it has stopped.";
+const REPEAT: &str = "Run the command again. It continues where it stopped.";
 
 /// `bursar archive import`
 #[derive(Args, Clone, Debug)]
@@ -189,10 +189,12 @@ async fn copy(console: &mut Console, source: &Source, issued: &IssuedCredential,
     progress.finish(console)?;
     (summary.uploaded_objects, summary.uploaded_bytes) = (progress.objects, progress.bytes);
 
-    // The device may have pruned meanwhile, which deletes packs whose snapshots had not arrived.
-    let lacking = find_missing(source, &target, &issued.archive).await?;
+    // The device may have backed up to the source meanwhile, or pruned the archive.
+    let source = source.read_again()?;
+    let lacking = find_missing(&source, &target, &issued.archive).await?;
     if !lacking.is_empty() {
-        let message = format!("The archive has lost {} during the import.", counted(lacking.len() as u64, "object"));
+        let count = counted(lacking.len() as u64, "object");
+        let message = format!("The source or the archive has changed during the import: the archive lacks {count}.");
         return Err(Failure::new(Exit::Conflict, message, show(&issued.archive))
             .with_hint(format!("Stop the device's backups. {REPEAT}")));
     }

@@ -124,8 +124,10 @@ impl Files {
                 true => {
                     "The device makes the password. Bursar never learns it: keep a recovery key away from the device.".to_owned()
                 }
-                false => "Unless the device has the password from an earlier installation, set RESTIC_PASSWORD.".to_owned(),
+                false => "Unless the device has its password already, set RESTIC_PASSWORD_FILE to the file of the recovery key."
+                    .to_owned(),
             });
+            lines.extend(kit.note().map(str::to_owned));
             return lines.join("\n");
         }
         let commands: &[_] = if is_new { &["init", "backup ~/Documents"] } else { &["snapshots"] };

@@ -24,6 +24,8 @@ pub(super) struct Fleet {
     /// Ordered by kind, server and name.
     pub objects: Vec<Object>,
     pub names: Names,
+    /// The kinds that the caller may not read.
+    pub unreadable: Vec<Kind>,
 }
 
 pub(super) struct Object {
@@ -50,13 +52,13 @@ impl Fleet {
         // Each response names its revision.
         let revision = client.get("whoami", &ReadQuery::default()).await?.revision;
         let as_of = as_of.or(revision);
-        let mut fleet = Self { revision: String::new(), objects: Vec::new(), names: Names::default() };
+        let mut fleet = Self { revision: String::new(), objects: Vec::new(), names: Names::default(), unreadable: Vec::new() };
         for kind in Kind::ALL {
-            let is_needed = file.is_none_or(|file| file.entries.iter().any(|entry| entry.kind == kind));
+            let is_needed = file.is_some_and(|file| file.entries.iter().any(|entry| entry.kind == kind));
             let as_of = if fleet.revision.is_empty() { as_of.clone() } else { Some(fleet.revision.clone()) };
             match fleet.read_list(client, kind, as_of).await {
                 // The operator of a site may not read everything.
-                Err(ClientError::Problem { problem, .. }) if problem.status == 403 && !is_needed => {}
+                Err(ClientError::Problem { problem, .. }) if problem.status == 403 && !is_needed => fleet.unreadable.push(kind),
                 read => read?,
             }
         }
@@ -112,6 +114,10 @@ impl Fleet {
         for entry in file.into_iter().flat_map(|file| &file.entries) {
             for name in [Some(&entry.name), entry.renamed_from.as_ref()].into_iter().flatten() {
                 mentioned.extend(entry.settings.iter().map(|setting| (entry.kind, comparison_key(name), setting.key.part)));
+                // The warning about a lock names the delay of the trash.
+                if entry.settings.iter().any(|setting| setting.key.part == Part::TrashLock) {
+                    mentioned.insert((entry.kind, comparison_key(name), Part::Restic));
+                }
             }
         }
         let query = ReadQuery { as_of: Some(self.revision.clone()), ..ReadQuery::default() };
@@ -173,6 +179,11 @@ impl Names {
     pub fn insert(&mut self, kind: Kind, id: u64, name: &str) {
         self.ids.insert((kind, comparison_key(name)), id);
         self.names.insert((kind, id), name.to_owned());
+    }
+
+    pub fn rename(&mut self, object: &Object, name: &str) {
+        self.ids.remove(&(object.kind, comparison_key(&object.name)));
+        self.insert(object.kind, object.id, name);
     }
 
     pub fn id(&self, kind: Kind, name: &str) -> Option<u64> {

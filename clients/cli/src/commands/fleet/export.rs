@@ -9,7 +9,7 @@ use serde_json::json;
 use super::{
     current::{Fleet, Object},
     forms::Form,
-    schema::{Key, Part},
+    schema::{Key, Kind, Part, Rule},
 };
 
 const HEADER: &str = "# The configuration of a Bursar fleet, for `bursar fleet diff` and `bursar fleet apply`.\n\
@@ -18,10 +18,16 @@ const HEADER: &str = "# The configuration of a Bursar fleet, for `bursar fleet d
 pub(super) struct Export {
     pub text: String,
     pub objects: u64,
+    pub warnings: Vec<String>,
 }
 
 pub(super) fn write(fleet: &Fleet) -> Export {
-    let mut export = Export { text: HEADER.to_owned(), objects: 0 };
+    let mut export = Export { text: HEADER.to_owned(), objects: 0, warnings: Vec::new() };
+    for kind in fleet.unreadable.iter().filter(|kind| **kind != Kind::Server) {
+        let note = format!("the tables `{}` are missing, because the token may not read them", kind.name());
+        writeln!(export.text, "# Note: {note}.").expect("a string has no errors");
+        export.warnings.push(format!("warning: {note}"));
+    }
     for object in fleet.objects.iter().filter(|object| object.is_configured()) {
         let names: Vec<_> = object.server.iter().chain([&object.name]).map(|name| table_name(name)).collect();
         export.objects += 1;
@@ -40,7 +46,8 @@ fn value_of(key: &Key, object: &Object, fleet: &Fleet) -> Option<toml::Value> {
     let response = object.part(key.part);
     if let Form::SecretFile { is_stored, .. } = key.form {
         let name = object.name.replace('%', "%25").replace('/', "%2F");
-        return is_stored(response)?.then(|| format!("secrets/{name}.{}", key.name.trim_end_matches("-file")).into());
+        return (is_stored(response)? && key.rule != Rule::Initial)
+            .then(|| format!("secrets/{name}.{}", key.name.trim_end_matches("-file")).into());
     }
     let is_absent = response.pointer(key.shown_at).is_none_or(serde_json::Value::is_null);
     // Mail servers and webhooks have different keys.

@@ -66,6 +66,10 @@ impl FleetFile {
         let mut parser = Parser { text: &text, line_ends, file: Self { path: path.to_owned(), entries: Vec::new() } };
         parser.parse()?;
         let mut file = parser.file;
+        // A failed redirection leaves an empty file, which must not pass as a fleet without differences.
+        if file.entries.is_empty() {
+            return Err(Failure::usage(format!("{} describes no object.", path.display()), "bursar fleet export"));
+        }
         file.entries.sort_by_key(|entry| (entry.kind, entry.line));
         file.require_distinct()?;
         Ok(file)

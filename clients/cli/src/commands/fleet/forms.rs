@@ -130,13 +130,13 @@ impl Form {
             }
             Self::Switch | Self::Lock => parse_switch(text).ok_or("must be true or false")?.into(),
             Self::Number => parse_whole_number::<u32>(text).map_err(|_| "must be a whole number, without a unit")?.into(),
-            Self::Seconds => parse_span(text)?.into(),
+            Self::Seconds => parse_seconds(text)?.into(),
             Self::Milliseconds => match text.strip_suffix("ms").map(|number| parse_whole_number::<u64>(number.trim())) {
                 Some(Ok(milliseconds)) => milliseconds.into(),
-                _ => (u64::from(parse_span(text)?) * 1_000).into(),
+                _ => (u64::from(parse_seconds(text)?) * 1_000).into(),
             },
-            Self::Size => parse_limit(text)?.into(),
-            Self::Rate => parse_limit(text.strip_suffix("/s").unwrap_or(text))?.into(),
+            Self::Size => parse_size(text)?.into(),
+            Self::Rate => parse_size(text.strip_suffix("/s").unwrap_or(text))?.into(),
             Self::Window => json!(TypedWindow::parse(text)?.in_utc),
             Self::OptionalWindow => json!(TypedWindow::parse(text)?.restriction()),
             Self::RestorePoints => json!(text.parse::<SetRestorePolicy>()?),
@@ -227,7 +227,10 @@ impl Form {
             },
             (Self::RestorePoints, _) => format!("{}w,{}m", value["weeks"], value["months"]).into(),
             (Self::Reference(kind), _) => name(kind, value).into(),
-            (Self::MirrorTarget, _) => name(Kind::Destination, value).into(),
+            (Self::MirrorTarget, _) => match name(Kind::Destination, value) {
+                name if name.eq_ignore_ascii_case(NONE) => format!("id:{value}").into(),
+                name => name.into(),
+            },
             (Self::References(kind), _) => sorted(items().map(|id| name(kind, id))),
             (Self::Grants, _) => sorted(items().map(grant)),
             _ => toml::Value::try_from(value).ok()?,
@@ -245,6 +248,15 @@ impl Form {
             _ => is_less(before, after),
         }
     }
+}
+
+/// In `restore-points`, `m` means months.
+fn parse_seconds(text: &str) -> Result<u32, String> {
+    if text.ends_with('m') { Err("must have the unit `min` for minutes; write months as days".into()) } else { parse_span(text) }
+}
+
+fn parse_size(text: &str) -> Result<Option<u64>, String> {
+    if text.ends_with(char::is_alphabetic) { parse_limit(text) } else { Err("must have a unit, as in 500GB".into()) }
 }
 
 /// The order of IDs differs between clusters.

@@ -29,6 +29,14 @@ pub(super) struct Plan<'p> {
     unmanaged: Vec<&'p Object>,
     /// The store points of servers that have not joined.
     skipped: Vec<&'p Entry>,
+    /// The objects whose secrets may differ from their files.
+    uncompared: Vec<&'p Entry>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Listing {
+    Changes,
+    WithUnmanaged,
 }
 
 pub(super) struct Step<'p> {
@@ -56,12 +64,20 @@ impl<'p> Plan<'p> {
             |kind, server: &Option<String>, name: &str| (kind, server.as_deref().map(comparison_key), comparison_key(name));
         let mut unclaimed: BTreeMap<_, _> =
             fleet.objects.iter().map(|object| (identity(object.kind, &object.server, &object.name), object)).collect();
-        let mut plan = Self { file, steps: Vec::new(), names: fleet.names.clone(), unmanaged: Vec::new(), skipped: Vec::new() };
+        let mut plan = Self {
+            file,
+            steps: Vec::new(),
+            names: fleet.names.clone(),
+            unmanaged: Vec::new(),
+            skipped: Vec::new(),
+            uncompared: Vec::new(),
+        };
         let mut pairs = Vec::new();
         for entry in &file.entries {
             if let Some(server) = entry.server.as_ref().filter(|server| plan.names.id(Kind::Server, server).is_none()) {
                 if !options.skip_missing_servers {
-                    let failure = file.fault(entry.line, format!("no server “{server}” has joined"));
+                    let failure =
+                        file.fault(entry.line, format!("no server “{server}” has joined, or the token may not read it"));
                     return Err(failure.with_hint("Add the server first, or pass --skip-missing-servers."));
                 }
                 plan.skipped.push(entry);
@@ -69,8 +85,14 @@ impl<'p> Plan<'p> {
             }
             let mut claim = |name: &String| unclaimed.remove(&identity(entry.kind, &entry.server, name));
             let object = claim(&entry.name).or_else(|| entry.renamed_from.as_ref().and_then(claim));
-            if let Some(object) = object {
-                plan.names.insert(entry.kind, object.id, &entry.name);
+            match (object, &entry.renamed_from) {
+                (Some(object), _) => plan.names.rename(object, &entry.name),
+                (None, Some(former)) => {
+                    let failure =
+                        file.fault(entry.line, format!("`renamed-from` names the unknown {} “{former}”", entry.kind.noun()));
+                    return Err(failure.with_hint("Correct it, or remove the key to create a new object."));
+                }
+                (None, None) => {}
             }
             pairs.push((entry, object));
         }
@@ -95,7 +117,8 @@ impl<'p> Plan<'p> {
         for entry in entries {
             for Setting { key, value, line, .. } in &entry.settings {
                 if let Err(Unknown { kind, name }) = key.form.resolve(value, &names) {
-                    return Err(self.file.fault(*line, format!("`{}` names the unknown {} “{name}”", key.name, kind.noun())));
+                    let failure = self.file.fault(*line, format!("`{}` names the unknown {} “{name}”", key.name, kind.noun()));
+                    return Err(failure.with_hint("If the token may not read it, write its ID, as in \"id:7\"."));
                 }
                 if matches!(key.form, Form::MirrorTarget)
                     && value.as_str().map(comparison_key) == Some(comparison_key(&entry.name))
@@ -123,8 +146,9 @@ impl<'p> Plan<'p> {
 
     fn add_changes(&mut self, entry: &'p Entry, object: &'p Object, updates_secrets: bool) -> Result<(), Failure> {
         let differs = |Setting { key, value, .. }: &Setting| match key.form {
-            _ if key.rule == Rule::Initial => false,
-            Form::SecretFile { is_stored, .. } => updates_secrets || is_stored(object.part(key.part)) == Some(false),
+            Form::SecretFile { is_stored, .. } => {
+                (updates_secrets && key.rule != Rule::Initial) || is_stored(object.part(key.part)) == Some(false)
+            }
             form => !form.resolve(value, &self.names).is_ok_and(|it| form.is_same(&it, &key.current(object.part(key.part)))),
         };
         let mut settings: Vec<_> = entry.settings.iter().filter(|setting| differs(setting)).collect();
@@ -137,6 +161,8 @@ impl<'p> Plan<'p> {
         if settings.iter().any(|setting| setting.key.rule == Rule::Receiver || setting.key.is_secret()) {
             settings.retain(|setting| !setting.key.is_secret());
             settings.extend(entry.settings.iter().filter(|setting| setting.key.is_secret()));
+        } else if entry.settings.iter().any(|setting| setting.key.is_secret() && setting.key.rule != Rule::Initial) {
+            self.uncompared.push(entry);
         }
         self.add_steps(entry, Some(object), settings)
     }
@@ -159,11 +185,11 @@ impl<'p> Plan<'p> {
         Ok(())
     }
 
-    /// The totals of a destination would not do: they lack the archives whose homes are lost.
+    /// The totals of a destination lack the archives whose homes are lost, and lists lack those that the caller may not read.
     pub async fn find_empty_destinations(&mut self, client: &Client) {
         for step in &mut self.steps {
             let is_reduction = step.settings.iter().any(|setting| step.command_for_reduction(setting).is_some());
-            if let Some(destination) = step.object.filter(|_| is_reduction) {
+            if let Some(destination) = step.object.filter(|it| is_reduction && it.part(Part::Object)["archives"]["count"] == 0) {
                 let has_none = async |filter: String| {
                     let query = ListQuery { filter: Some(filter), limit: Some(1), ..ListQuery::default() };
                     client.page::<Value>("archives", &query).await.is_ok_and(|page| page.items.is_empty())
@@ -195,7 +221,11 @@ impl<'p> Plan<'p> {
         counted(self.steps.len() as u64, "change")
     }
 
-    pub fn show(&self, session: &mut Session<'_>) -> Result<(), Failure> {
+    pub fn show(&self, session: &mut Session<'_>, listing: Listing) -> Result<(), Failure> {
+        for entry in &self.uncompared {
+            let note = format!("note: the secrets of {} cannot be compared; --update-secrets sends them", entry.described());
+            session.console.eprintln(&note)?;
+        }
         let unmanaged: Vec<_> = self.unmanaged.iter().map(|object| object.described()).collect();
         let skipped: Vec<_> = self.skipped.iter().map(|entry| entry.described()).collect();
         let changes: Vec<_> = self.steps.iter().map(|step| step.document(&self.names)).collect();
@@ -209,7 +239,9 @@ impl<'p> Plan<'p> {
                 lines.push("no differences".to_owned());
             }
             lines.extend(skipped.iter().map(|entry| format!("skipped: {entry}")));
-            lines.extend(unmanaged.iter().map(|object| format!("not in the file: {object}")));
+            if listing == Listing::WithUnmanaged {
+                lines.extend(unmanaged.iter().map(|object| format!("not in the file: {object}")));
+            }
             lines.join("\n")
         })
     }

@@ -52,7 +52,7 @@ pub(super) enum Rule {
     Required,
     /// A new object needs it, and it never changes.
     Fixed,
-    /// It applies only to a new object.
+    /// It applies only to an object that has no such value yet.
     Initial,
     /// The request that creates an object does not have it.
     AfterCreation,
@@ -221,7 +221,7 @@ const USER: &[Key] = &[
     Key::new("email", "/email", Form::Text),
     Key::new("enabled", "/enabled", Form::Switch),
     Key::new("grants", "/grants", Form::Grants),
-    Key::secret("password-file", "/password", SecretForm::Password, |_| None).rule(Rule::Initial),
+    Key::secret("password-file", "/password", SecretForm::Password, |user| user["has_password"].as_bool()).rule(Rule::Initial),
 ];
 
 const CHANNEL: &[Key] = &[

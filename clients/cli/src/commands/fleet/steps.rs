@@ -1,13 +1,14 @@
-//! Sends the steps of a plan: first as dry runs, then in earnest.
+//! Sends the steps of a plan: first as dry runs, then as changes.
 
 use std::collections::BTreeMap;
 
-use bursar_domain::role::SYSTEM_ADMINISTRATOR;
+use bursar_domain::{repository::DestinationSettings, role::SYSTEM_ADMINISTRATOR};
 use bursar_wire::{
     Client, ClientError, FieldError,
     client::{Answer, Change},
     page::{DryRun, Warning},
     query::ReadQuery,
+    repositories::TrashLock,
     wording::counted,
 };
 use futures_util::{StreamExt, stream};
@@ -21,7 +22,10 @@ use super::{
     ranges,
     schema::{Kind, Part},
 };
-use crate::{failure::Failure, flags::range_with_unit};
+use crate::{
+    failure::Failure,
+    flags::{accepted_forms, range_with_unit},
+};
 
 /// How many of the remaining steps a failure lists.
 const LISTED_MAX: usize = 20;
@@ -36,12 +40,23 @@ struct Body {
 /// Checks all steps as far as that is possible before the first change. Returns the warnings of the authority.
 pub(super) async fn check(client: &Client, plan: &mut Plan<'_>) -> Result<Vec<Warning>, Failure> {
     let Plan { file, steps, names, .. } = plan;
+    let mut warnings: Vec<_> = steps.iter().filter_map(lock_warning).collect();
     let mut checks = stream::iter(steps).map(|step| check_step(client, file, names, step)).buffered(CONCURRENT_REQUESTS);
-    let mut warnings = Vec::new();
     while let Some(checked) = checks.next().await {
         warnings.extend(checked.map_err(|failure| failure.with_detail("Nothing was changed."))?);
     }
     Ok(warnings)
+}
+
+/// The dry run of a lock would not know the delay that an earlier step sets.
+fn lock_warning(step: &Step<'_>) -> Option<Warning> {
+    step.settings.iter().find(|setting| setting.key.part == Part::TrashLock && setting.value == true)?;
+    let given = step.entry.settings.iter().find(|setting| setting.key.name == "trash").map(|setting| &setting.value);
+    let trash = given.or(step.object.map(|destination| &destination.part(Part::Restic)["trash_seconds"]));
+    let seconds = trash.and_then(Value::as_u64).and_then(|seconds| seconds.try_into().ok());
+    let mut warning = TrashLock::warning(seconds.unwrap_or(DestinationSettings::default().trash_seconds));
+    warning.detail = format!("The trash of {} gets locked. {}", step.entry.described(), warning.detail);
+    Some(warning)
 }
 
 async fn check_step(client: &Client, file: &FleetFile, names: &Names, step: &mut Step<'_>) -> Result<Vec<Warning>, Failure> {
@@ -54,6 +69,7 @@ async fn check_step(client: &Client, file: &FleetFile, names: &Names, step: &mut
     let path = step.object.map_or_else(|| creation_path(names, step), |object| object.path());
     let change = Change { dry_run: true, ..Change::default() };
     match send(client, step, &path, &fields, change).await {
+        Ok(_) if step.part() == Part::TrashLock => Ok(Vec::new()),
         Ok(answer) => Ok(answer.json::<DryRun>()?.warnings),
         // Without its references, a request can still show that its other fields are wrong.
         Err(ClientError::Problem { problem, .. })
@@ -207,8 +223,7 @@ fn invalid_field(file: &FleetFile, step: &Step<'_>, error: &FieldError) -> Failu
     let key = key.or_else(|| step.entry.kind.keys().iter().find(|key| key.part == step.part() && has_field(key.field)));
     let subject = key.map_or_else(|| format!("the {}", error.pointer.trim_start_matches('/')), |key| format!("`{}`", key.name));
     let problem = range_with_unit(error).filter(|_| !subject.contains("-ms")).unwrap_or_else(|| error.detail.clone());
-    file.fault(
-        given.map_or(step.entry.line, |setting| setting.line),
-        format!("{subject} of {} {problem}", step.entry.described()),
-    )
+    let line = given.map_or(step.entry.line, |setting| setting.line);
+    let failure = file.fault(line, format!("{subject} of {} {problem}", step.entry.described()));
+    Failure { hint: accepted_forms(&error.pointer).map(Into::into), ..failure }
 }

@@ -67,6 +67,7 @@ pub(super) fn show(context: &Context, mut response: Value) -> Result<Markup> {
             (view::copyable("command to unpack", &format!("tar -xf {name}.tar")))
             @for command in kit.commands(&name) { (view::copyable("command", &command)) }
             p { "Bursar never learns the password of the repository. Keep a recovery key away from the device." }
+            @if let Some(note) = kit.note() { p { (view::prose(note)) } }
         });
     }
     let environment = issued.environment("/etc/restic/ca.crt");

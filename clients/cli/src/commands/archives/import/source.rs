@@ -64,6 +64,10 @@ impl Source {
         Ok(source)
     }
 
+    pub fn read_again(&self) -> Result<Self, Failure> {
+        Self::read(&self.directory)
+    }
+
     pub fn of_kind(&self, kind: ObjectKind) -> impl Iterator<Item = &SourceFile> {
         self.files.iter().filter(move |file| file.key.kind == kind)
     }
