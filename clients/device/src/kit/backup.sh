@@ -61,7 +61,9 @@ use_password() {
 new_password() { od -A n -N 24 -t x1 /dev/urandom | tr -d ' \n'; echo; }
 
 # Writes standard input to a private file, which is complete when it has its name.
-save() { (umask 077; cat >"$1.new" && sync && mv -f "$1.new" "$1" && sync); }
+save() { (umask 077; cat >"$1.new" && flush "$1.new" && mv -f "$1.new" "$1" && flush "$(dirname -- "$1")"); }
+# Only some systems can limit it to a file. Otherwise it waits for all disks.
+flush() { sync -- "$1" 2>/dev/null || sync; }
 
 run() { "$program" --cacert "$kit/ca.crt" "$@"; }
 
