@@ -125,18 +125,6 @@ pub enum Rejection {
     JoinTokenExpired {
         token: JoinTokenId,
     },
-    /// Another machine has used the join token of a storage server. From feature level 7 on.
-    JoinTokenUsedByServer {
-        token: JoinTokenId,
-    },
-    /// An authority node has presented the join token of a storage server. From feature level 7 on.
-    JoinTokenForServer {
-        token: JoinTokenId,
-    },
-    /// A storage server has presented the join token of an authority node. From feature level 7 on.
-    JoinTokenForNode {
-        token: JoinTokenId,
-    },
     /// The data directory belongs, or belonged, to an authority node.
     StoreKnown {
         store: StoreId,
@@ -401,6 +389,18 @@ pub enum Rejection {
     TrashLocked {
         destination: DestinationId,
         until: Timestamp,
+    },
+    /// Another machine has used the join token of a storage server. From feature level 7 on.
+    JoinTokenUsedByServer {
+        token: JoinTokenId,
+    },
+    /// An authority node has presented the join token of a storage server. From feature level 7 on.
+    JoinTokenForServer {
+        token: JoinTokenId,
+    },
+    /// A storage server has presented the join token of an authority node. From feature level 7 on.
+    JoinTokenForNode {
+        token: JoinTokenId,
     },
 }
 
