@@ -58,7 +58,7 @@ pub(crate) use alerts::{mass_deletion_status, overdue_status, quota_status};
 pub(crate) use consequences::record_consequences;
 pub use correction::Correction;
 pub use credentials::{Access, CREDENTIALS_MAX, Credential, Holder, Issuance, NewArchive};
-pub(crate) use credentials::{await_credential, continue_from, issue, revoke_after, revoke_all, revoke_credentials};
+pub(crate) use credentials::{await_credential, await_use, continue_from, issue, revoke_after, revoke_all, revoke_credentials};
 pub(crate) use deletion::{DeletionCause, DeletionPlan, end_of_needed_points, must_outlast_its_period, protected_until};
 pub(crate) use files::forget_cas;
 pub use files::{DeviceFiles, Presented, Use};

@@ -199,10 +199,17 @@ pub(super) fn end_backups(draft: &mut Draft<'_>, id: ArchiveId) {
 
 /// Counts the device as locked out if an operation has left it without a credential that can write.
 pub(crate) fn await_credential(draft: &mut Draft<'_>, id: ArchiveId) {
+    let Some((_, repository)) = find(draft.state(), id) else { return };
+    if !repository.credentials.iter().any(|credential| credential.access.can_add()) {
+        await_use(draft, id);
+    }
+}
+
+/// Counts the device as locked out until it uses a credential that can write.
+pub(crate) fn await_use(draft: &mut Draft<'_>, id: ArchiveId) {
     let state = draft.state();
     let Some((archive, repository)) = find(state, id).filter(|_| state.level() >= Level::SEVENTH) else { return };
-    let can_write = repository.credentials.iter().any(|credential| credential.access.can_add());
-    if !can_write && !repository.awaits_credential && !archive.is_mirror() {
+    if !repository.awaits_credential && !archive.is_mirror() {
         emit(draft, id, Event::CredentialNeeded);
     }
 }

@@ -164,6 +164,9 @@ pub(super) fn give_to_device(
     if usable.is_some() {
         merge(draft, archive, location, size.bytes);
     } else {
+        let replaced_repository = replaced.and_then(|replaced| repository::find(state, replaced));
+        let has_other_files =
+            replaced_repository.is_some_and(|(_, it)| it.credentials.iter().any(|issued| issued.access.can_add()));
         replaced.into_iter().for_each(|replaced| archive::give_up(draft, replaced));
         draft.emit(archive::Event::Adopted { archive, device, destination, home: location, size }.into());
         if is_repository {
@@ -173,6 +176,10 @@ pub(super) fn give_to_device(
             match continued {
                 Some(lost) => repository::continue_from(draft, archive, &lost, location.copy),
                 None => repository::await_credential(draft, archive),
+            }
+            // The device may have replaced the files that work again now.
+            if has_other_files {
+                repository::await_use(draft, archive);
             }
         }
         archive::device_changed(draft, device);

@@ -414,6 +414,23 @@ fn abandoned_disk_locks_out_until_the_device_starts_again() {
 }
 
 #[test]
+fn returning_disk_locks_out_the_files_of_a_new_archive() {
+    let mut fleet = two_laptops();
+    let lost = fleet.archive(FIRST).clone();
+    fleet.set_condition(StorePointId(1), MISSING);
+    fleet.run(ADMINISTRATOR, store_point::Command::Abandon { store_point: StorePointId(1) });
+    fleet.settle();
+    fleet.run(ADMINISTRATOR, fleet.issuance(Holder::Device(lost.device), StorePointId(2), Access::Backup));
+    assert_eq!(locked_out(&fleet), "");
+
+    // The new archive is not stored yet, so the lost one takes its place.
+    fleet.survey(StorePointId(2), [(lost.home.copy, Fleet::contents("1"))]);
+
+    assert_eq!(fleet.state().archives().find(&(lost.device, lost.destination)).map(|row| row.guid), Some(lost.guid));
+    assert_eq!(locked_out(&fleet), "laptop-1");
+}
+
+#[test]
 fn device_needs_its_lost_archive_again_after_a_purge() {
     let mut fleet = two_laptops();
     let device = fleet.archive(FIRST).device;

@@ -129,6 +129,12 @@ impl Operator<'_> {
             let has_successor =
                 async || Ok(self.state().archives().find(&(empty.device, empty.destination)).is_some_and(|row| row.id != id));
             self.until("the device has a repository", has_successor).await?;
+            // The survey can still replace that one with the lost one.
+            let is_surveyed = |state: State| {
+                let mut attached = state.store_points().iter().filter(|row| row.is_attached && row.is_present());
+                attached.all(|row| store_point::is_surveyed(&state, row.id))
+            };
+            self.until("the disk is surveyed", async || Ok(is_surveyed(self.state()))).await?;
             let successor = self.state().archives().find(&(empty.device, empty.destination)).map(|row| row.id);
             self.system.workload().backups().repositories[number].archive = successor.ok_or("a repository is lost again")?;
         }
