@@ -4,7 +4,7 @@
 use std::{collections::BTreeSet, fs, path::Path};
 
 use bursar_wire::{page::Page, query::ReadQuery, releases::StoredFile};
-use minisign::KeyPair;
+use minisign::{KeyAlgorithm, KeyPair};
 
 use crate::support::{
     Fleet,
@@ -141,7 +141,7 @@ async fn demo_rehearses_an_upgrade() {
 /// Creates what a publisher has already: release notes, and a key pair.
 pub fn prepare_publisher(folder: &Path) {
     fs::write(folder.join("notes.txt"), "Backups are faster.\n").expect("the release notes");
-    let KeyPair { pk, sk } = KeyPair::generate_unencrypted_keypair().expect("a key pair");
+    let KeyPair { pk, sk } = KeyPair::generate_unencrypted_keypair(KeyAlgorithm::Ed25519).expect("a key pair");
     fs::write(folder.join("minisign.pub"), pk.to_box().expect("a public key").into_string()).expect("the public key");
     write_private(&folder.join("minisign.key"), &sk.to_box(None).expect("a secret key").into_string());
 }

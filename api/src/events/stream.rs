@@ -75,7 +75,7 @@ pub(super) fn open(
     bursar_net::tasks::spawn(stream.run(permit));
     let body = futures_util::stream::unfold(receiver, |mut receiver| async {
         let page: Bytes = receiver.recv().await?;
-        Some((Ok::<_, std::convert::Infallible>(page), receiver))
+        Some((Ok::<_, !>(page), receiver))
     });
     let mut response = Response::new(Body::from_stream(body));
     let headers = response.headers_mut();
@@ -151,7 +151,7 @@ impl Stream {
         drop(permit);
     }
 
-    async fn follow(&mut self) -> Result<std::convert::Infallible, End> {
+    async fn follow(&mut self) -> Result<!, End> {
         loop {
             self.service.check_again(self.caller).map_err(End::Refused)?;
             let head = *self.revisions.borrow_and_update();

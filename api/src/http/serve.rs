@@ -1,7 +1,6 @@
 //! The HTTP listener: HTTP/1.1 and HTTP/2 on top of the accept loop shared by all listeners.
 
 use std::{
-    convert::Infallible,
     io,
     pin::Pin,
     sync::Arc,
@@ -106,7 +105,7 @@ impl ConnectionHandler for Http {
                 if has_tls {
                     response.headers_mut().insert(header::STRICT_TRANSPORT_SECURITY, ONLY_TLS_FOR_A_YEAR);
                 }
-                Ok::<_, Infallible>(response.map(|body| TrackedBody { body, _work: work }))
+                Ok::<_, !>(response.map(|body| TrackedBody { body, _work: work }))
             }
         });
         let stream = TokioIo::new(TimeoutStream::new(stream, handshake_deadline, self.write_timeout));

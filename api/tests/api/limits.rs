@@ -1,7 +1,5 @@
 //! Limits on the streams and the memory of each caller, and on the number of objects.
 
-use std::convert::Infallible;
-
 use axum::{
     body::{Body, Bytes},
     http::{Method, StatusCode},
@@ -88,7 +86,7 @@ async fn unfinished_bodies_count_until_their_request_ends() {
     let world = with_little_memory().await;
     // The second route is open to clients without a token, too.
     for path in [SITES, "/api/v1/tokens"] {
-        let part = stream::iter([Ok::<_, Infallible>(Bytes::from(vec![b' '; 16_000]))]);
+        let part = stream::iter([Ok::<_, !>(Bytes::from(vec![b' '; 16_000]))]);
         let body = Body::from_stream(part.chain(stream::pending()));
         let mut unfinished = Box::pin(world.post_without_body(path).raw("application/json", body).send());
         assert!(unfinished.as_mut().now_or_never().is_none());

@@ -1,6 +1,6 @@
 //! Background tasks of the leader.
 
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 
 use bursar_domain::{Actor, Command, Duty, ObjectRef, State};
 use bursar_raft::{Proposed, internal_submission};
@@ -14,7 +14,7 @@ pub(crate) struct LeaderTasks<'f> {
 }
 
 /// Runs the tasks whenever this node leads.
-pub(crate) async fn run(fleet: &Shared) -> Infallible {
+pub(crate) async fn run(fleet: &Shared) -> ! {
     loop {
         let start = |term: u64| {
             tracing::info!(term, "became leader, monitoring storage servers");
@@ -26,7 +26,7 @@ pub(crate) async fn run(fleet: &Shared) -> Infallible {
 }
 
 impl LeaderTasks<'_> {
-    async fn run(self) -> Infallible {
+    async fn run(self) -> ! {
         tokio::select! {
             never = failure_detection::run(&self) => never,
             never = failure_detection::monitor_health(&self) => never,

@@ -8,7 +8,6 @@ mod journal_reader;
 mod pace;
 
 use std::{
-    convert::Infallible,
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
@@ -124,7 +123,7 @@ impl Feed<'_> {
         }
     }
 
-    async fn stream(&mut self, since: Option<Cursor>) -> Result<Infallible, End> {
+    async fn stream(&mut self, since: Option<Cursor>) -> Result<!, End> {
         match self.resume_position(since).await? {
             Some(position) => self.position = position,
             None => self.send_projection().await?,

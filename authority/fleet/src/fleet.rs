@@ -1,6 +1,6 @@
 //! The handle through which a node works with storage servers.
 
-use std::{collections::BTreeMap, convert::Infallible, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 
 use bursar_domain::{AuthorityNodeId, DestinationId, ServerGuid, ServerId};
 use bursar_macros::boxed;
@@ -92,12 +92,12 @@ impl Fleet {
     /// Runs the background tasks: port probes, disk measurements, wake-ups of feeds and, while this node leads, the tasks of the
     /// leader.
     #[boxed]
-    pub async fn run_background_tasks(&self) -> Infallible {
+    pub async fn run_background_tasks(&self) -> ! {
         tokio::select! {
-            never = duties::run(&self.0) => match never {},
-            never = feed::watch_broadcasts(&self.0) => match never {},
-            never = probes::run(&self.0) => match never {},
-            never = failure_detection::measure_node_disks(&self.0) => match never {},
+            never = duties::run(&self.0) => never,
+            never = feed::watch_broadcasts(&self.0) => never,
+            never = probes::run(&self.0) => never,
+            never = failure_detection::measure_node_disks(&self.0) => never,
         }
     }
 

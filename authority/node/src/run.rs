@@ -1,6 +1,6 @@
 //! Composes and runs a node: `bursar authority run`
 
-use std::{convert::Infallible, future, io, path::Path, pin::Pin, sync::Arc, time::Duration};
+use std::{future, io, path::Path, pin::Pin, sync::Arc, time::Duration};
 
 use bursar_api::{Api, Routers, ServeLimits};
 use bursar_artifacts::ArtifactStore;
@@ -136,7 +136,7 @@ async fn api_acceptor(
     paths: Option<CertificatePaths>,
     credentials: &ActiveCredentials,
     facts: watch::Sender<Option<HostFacts>>,
-) -> Result<(Arc<dyn Acceptor>, Pin<Box<dyn Future<Output = Infallible> + Send>>), RunError> {
+) -> Result<(Arc<dyn Acceptor>, Pin<Box<dyn Future<Output = !> + Send>>), RunError> {
     let Some(paths) = paths else { return Ok((credentials.api_acceptor(), Box::pin(future::pending()))) };
     let (files, blocking, clock) = (Arc::clone(&world.files), Arc::clone(&world.blocking), Arc::clone(&world.clock));
     let files = CertificateFiles { paths, parse: HostCertificate::for_https, files, blocking, clock };
@@ -306,22 +306,22 @@ pub async fn run_extended(
         reason = node.stopped() => Err(RunError::Stopped(reason)),
         cloned = fleet.detect_clone(peer) => Err(refuse_clone(cloned)),
         Err(refused) = finish_initialisation(&directory, founding, &overrides, &node) => Err(refused),
-        never = fleet.run_background_tasks() => match never {},
-        never = replicate(&releases) => match never {},
-        never = backups.run() => match never {},
-        never = certificate_reloading => match never {},
-        never = notifier.run() => match never {},
-        never = heartbeat_channels::run(&notifier) => match never {},
-        never = confirmer.run() => match never {},
-        never = renewal.run(&node, &*world.blocking) => match never {},
-        never = key_rotation::run(&node, &cluster_key, &*world.entropy) => match never {},
-        never = report_installed(&node, &*programs) => match never {},
-        never = check_certificates(&node) => match never {},
-        never = report_lost_write(&node), if has_lost_a_write => match never {},
-        never = disk_space::run(world, &node, root) => match never {},
-        never = retention::run(&node, &*world.blocking) => match never {},
-        never = node_upgrade(&world.program, &node, &programs, &releases).run() => match never {},
-        never = confirm_program(&node, &*programs, upgrades.probation) => match never {},
+        never = fleet.run_background_tasks() => never,
+        never = replicate(&releases) => never,
+        never = backups.run() => never,
+        never = certificate_reloading => never,
+        never = notifier.run() => never,
+        never = heartbeat_channels::run(&notifier) => never,
+        never = confirmer.run() => never,
+        never = renewal.run(&node, &*world.blocking) => never,
+        never = key_rotation::run(&node, &cluster_key, &*world.entropy) => never,
+        never = report_installed(&node, &*programs) => never,
+        never = check_certificates(&node) => never,
+        never = report_lost_write(&node), if has_lost_a_write => never,
+        never = disk_space::run(world, &node, root) => never,
+        never = retention::run(&node, &*world.blocking) => never,
+        never = node_upgrade(&world.program, &node, &programs, &releases).run() => never,
+        never = confirm_program(&node, &*programs, upgrades.probation) => never,
         listener_stopped = listener_stopped(&mut ports) => Err(listener_stopped),
     };
     let ended = match ended {
@@ -349,7 +349,7 @@ pub async fn run_extended(
 }
 
 /// Without other voters, nothing can restore a damaged end of the log.
-async fn report_lost_write(node: &Node) -> Infallible {
+async fn report_lost_write(node: &Node) -> ! {
     let recovered = node.status_when(Instant::now() + RECOVERY_TIMEOUT, |status| status.recovered).await;
     if recovered.unwrap_or_else(|| node.status()).voters.into_iter().eq([node.id()]) {
         let detail =

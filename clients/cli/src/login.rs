@@ -3,10 +3,7 @@
 mod local_user;
 pub(crate) mod single_sign_on;
 
-use std::{
-    convert::Infallible,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
 use bursar_net::shell::quoted;
 use bursar_wire::{
@@ -56,7 +53,7 @@ pub struct Login {
     #[arg(long, value_name = "FILE", requires = "user")]
     password_file: Option<PathBuf>,
     /// Code from the authenticator app, or a recovery code [default: prompt for it if the user has a second factor]
-    #[arg(long, requires = "user", value_parser = |text: &str| Ok::<_, Infallible>(Secret::pasted(text)))]
+    #[arg(long, requires = "user", value_parser = |text: &str| Ok::<_, !>(Secret::pasted(text)))]
     code: Option<Secret>,
     /// Set up a second factor, or replace it: shows a key, and reads its first code from standard input
     #[arg(long, requires = "user")]

@@ -1,6 +1,6 @@
 //! Requests to the API of this node, on behalf of a browser.
 
-use std::{convert::Infallible, fmt::Display, sync::Arc, time::Duration};
+use std::{fmt::Display, sync::Arc, time::Duration};
 
 use bursar_macros::boxed;
 use bursar_wire::{API, Problem, header as api_header};
@@ -31,7 +31,7 @@ type Respond = dyn Fn(Request<Full<Bytes>>) -> BoxFuture<'static, Result<Respons
 impl ApiService {
     pub(crate) fn new<S, B>(service: S) -> Self
     where
-        S: Service<Request<Full<Bytes>>, Response = Response<B>, Error = Infallible> + Clone + Send + Sync + 'static,
+        S: Service<Request<Full<Bytes>>, Response = Response<B>, Error = !> + Clone + Send + Sync + 'static,
         S::Future: Send,
         B: Body<Data: Send, Error: Display> + Send + 'static,
     {

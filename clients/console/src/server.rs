@@ -1,6 +1,6 @@
 //! Handles an HTTP request: limits, origin and session, then an asset, a page or a dialog.
 
-use std::{convert::Infallible, fmt::Display, sync::Arc, time::Duration};
+use std::{fmt::Display, sync::Arc, time::Duration};
 
 use bursar_domain::Timestamp;
 use bursar_macros::boxed;
@@ -62,7 +62,7 @@ impl Console {
     /// `api` is the HTTP service of the node's API. Its requests get the extensions of the browser's request.
     pub fn new<S, B>(api: S, clock: Arc<dyn WallClock>, entropy: Arc<dyn Entropy>) -> Self
     where
-        S: Service<Request<Full<Bytes>>, Response = hyper::Response<B>, Error = Infallible> + Clone + Send + Sync + 'static,
+        S: Service<Request<Full<Bytes>>, Response = hyper::Response<B>, Error = !> + Clone + Send + Sync + 'static,
         S::Future: Send,
         B: Body<Data: Send, Error: Display> + Send + 'static,
     {
@@ -184,7 +184,7 @@ async fn page(context: &Context) -> Result<Response> {
 
 async fn read_form(body: RequestBody, bytes_max: usize) -> Result<Parameters> {
     // The limits on the number of requests bound the memory of all forms, so there is nothing to reserve.
-    match limits::collect(body, bytes_max, FORM_TIMEOUT, |_| Ok::<_, Infallible>(())).await {
+    match limits::collect(body, bytes_max, FORM_TIMEOUT, |_| Ok::<_, !>(())).await {
         Ok(bytes) => Ok(Parameters::parse(&bytes)),
         Err(BodyError::TooLarge) => {
             let detail = format!("The form has more than {bytes_max} bytes.");

@@ -72,7 +72,7 @@ fn enroll(name: &str) -> device::Command {
 }
 
 fn check_in(device: u64, version: &str, failure: Option<&str>) -> device::Command {
-    let available = Some((RELEASE, apps("0.2.0"))).filter(|_| version != "0.2.0");
+    let available = (version != "0.2.0").then(|| (RELEASE, apps("0.2.0")));
     device::Command::CheckIn { device: DeviceId(device), apps: apps(version), failure: failure.map(str::to_owned), available }
 }
 

@@ -12,7 +12,7 @@
 mod error;
 mod verification;
 
-use std::{collections::BTreeSet, convert::Infallible, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use bursar_artifacts::{Artifact, ArtifactStore, StoreError};
@@ -76,7 +76,7 @@ struct Postponed {
 impl<C: Coordinator> MachineUpgrade<C> {
     /// Carries out one assignment after another, until the machine ends.
     #[boxed]
-    pub async fn run(mut self) -> Infallible {
+    pub async fn run(mut self) -> ! {
         let mut postponed: Option<Postponed> = None;
         loop {
             let assignment = self.coordinator.next_assignment().await;

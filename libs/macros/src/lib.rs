@@ -59,6 +59,8 @@ fn expand(function: ItemFn, is_local: bool) -> Result<TokenStream, Error> {
         ReturnType::Type(_, output) => *output,
     };
     let send = (!is_local).then(|| quote!(+ Send));
+    // An `async` block has no syntax for its type, which `?` and coercions need.
+    let type_hint = (!matches!(output, Type::Never(_))).then(|| quote!(if let Some(output) = None::<#output> { return output; }));
     let statements = block.stmts;
     let last_to_first = arguments.iter().rev();
     let constructor = quote! {
@@ -68,10 +70,7 @@ fn expand(function: ItemFn, is_local: bool) -> Result<TokenStream, Error> {
             Box::pin(async move {
                 // Like an `async fn`, the future owns all arguments, and drops the last one first.
                 #(let _owned = &#last_to_first;)*
-                // An `async` block has no syntax for its type, which `?` and coercions need.
-                if let Some(output) = None::<#output> {
-                    return output;
-                }
+                #type_hint
                 #(#statements)*
             })
         }

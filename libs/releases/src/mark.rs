@@ -92,7 +92,7 @@ pub fn find_mark(mut program: impl Read) -> Result<u64, MarkError> {
         if block.is_empty() {
             return found.ok_or(MarkError::Missing);
         }
-        for candidate in block.chunks_exact(MARK_BYTES) {
+        for candidate in block.as_chunks::<MARK_BYTES>().0 {
             if ProgramMark::parse(candidate).is_some() && found.replace(offset).is_some() {
                 return Err(MarkError::Ambiguous);
             }

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use data_encoding::BASE64;
+use minisign::KeyAlgorithm;
 
 use crate::{MANIFEST_BYTES_MAX, Manifest, ManifestError};
 
@@ -119,7 +120,7 @@ fn editor_change(json: &[u8], signature: &minisign_verify::Signature, key: &Publ
 /// Creates a secret key without a password. Returns the contents of its file.
 pub fn generate_key() -> Result<String, SignError> {
     let failed = |error: minisign::PError| SignError::Failed(error.to_string());
-    let pair = minisign::KeyPair::generate_unencrypted_keypair().map_err(failed)?;
+    let pair = minisign::KeyPair::generate_unencrypted_keypair(KeyAlgorithm::Ed25519).map_err(failed)?;
     Ok(pair.sk.to_box(None).map_err(failed)?.into_string())
 }
 
@@ -148,6 +149,12 @@ pub fn sign(json: &[u8], file_name: &str, key: &str, password: Option<String>) -
         // `minisign -G -W` leaves the checksum empty, which the library refuses. Signing verifies the key in any case.
         None => Some(decode_secret_key(key)?).filter(|key| !key.is_encrypted()).ok_or(SignError::NotAKey)?,
     };
+    if key.algorithm() != KeyAlgorithm::Ed25519 {
+        let algorithm = key.algorithm();
+        return Err(SignError::Failed(format!(
+            "the key uses {algorithm}, but Bursar verifies only Ed25519: sign with an Ed25519 key"
+        )));
+    }
     let failed = |error: minisign::PError| SignError::Failed(error.to_string());
     let public_key = minisign::PublicKey::from_secret_key(&key).map_err(failed)?;
     // A line break would end the comment.

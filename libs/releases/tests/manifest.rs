@@ -13,7 +13,7 @@ use bursar_releases::{
     FileError, Manifest, ManifestError, NewSignature, PublicKey, SignError, TEMPLATE, VerifyError, Version, needs_password, sign,
     verify,
 };
-use minisign::KeyPair;
+use minisign::{KeyAlgorithm, KeyPair};
 
 const OLDER: &str = include_str!("fixtures/4.1.6.json");
 const NEWER: &str = include_str!("fixtures/4.3.0.json");
@@ -28,7 +28,7 @@ fn version(text: &str) -> Version {
 
 /// The contents of a new secret key file without a password.
 fn secret_key() -> String {
-    KeyPair::generate_unencrypted_keypair().unwrap().sk.to_box(None).unwrap().into_string()
+    KeyPair::generate_unencrypted_keypair(KeyAlgorithm::Ed25519).unwrap().sk.to_box(None).unwrap().into_string()
 }
 
 fn signed(json: &str) -> (NewSignature, PublicKey) {
@@ -218,7 +218,8 @@ fn change_by_an_editor_is_named() {
 
 #[test]
 fn keys_with_and_without_a_password_sign() {
-    let KeyPair { pk, sk } = KeyPair::generate_encrypted_keypair(Some("correct horse".to_owned())).unwrap();
+    let KeyPair { pk, sk } =
+        KeyPair::generate_encrypted_keypair(KeyAlgorithm::Ed25519, Some("correct horse".to_owned())).unwrap();
     let secret = sk.to_box(None).unwrap().into_string();
     assert!(needs_password(&secret).unwrap() && !needs_password(&secret_key()).unwrap());
     let sign = |password: &str| sign(NEWER.as_bytes(), "manifest.json", &secret, Some(password.to_owned()));
@@ -231,6 +232,13 @@ fn keys_with_and_without_a_password_sign() {
 
     assert!(PublicKey::parse(&secret).is_err());
     assert!(matches!(needs_password(&signature.text), Err(SignError::NotAKey)));
+}
+
+#[test]
+fn key_whose_signatures_no_node_verifies_is_refused() {
+    let secret = KeyPair::generate_unencrypted_keypair(KeyAlgorithm::SlhDsa).unwrap().sk.to_box(None).unwrap().into_string();
+    let error = sign(NEWER.as_bytes(), "manifest.json", &secret, None).unwrap_err();
+    assert!(error.to_string().contains("the key uses SLH-DSA, but Bursar verifies only Ed25519"), "{error}");
 }
 
 #[test]
@@ -257,7 +265,7 @@ fn downloaded_file_is_compared_with_the_manifest() {
 /// `minisign -G -W` creates such keys.
 #[test]
 fn key_without_password_and_checksum_signs() {
-    let KeyPair { pk, sk } = KeyPair::generate_unencrypted_keypair().unwrap();
+    let KeyPair { pk, sk } = KeyPair::generate_unencrypted_keypair(KeyAlgorithm::Ed25519).unwrap();
     let mut bytes = sk.to_bytes();
     let checksum = bytes.len() - 32;
     bytes[checksum..].fill(0);

@@ -1,6 +1,6 @@
 //! What the leader's background tasks in other crates share: they run only while this node leads, and propose commands.
 
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 
 use bursar_domain::Submission;
 use tokio::time::Instant;
@@ -20,7 +20,7 @@ pub enum Proposed {
 
 impl Node {
     /// Starts `task` each time this node becomes leader, and cancels it when the node loses the leadership.
-    pub async fn while_leading<F: Future<Output = Infallible>>(&self, mut task: impl FnMut() -> F) -> Infallible {
+    pub async fn while_leading<F: Future<Output = !>>(&self, mut task: impl FnMut() -> F) -> ! {
         loop {
             self.lead_one_term(|_term| task()).await;
         }
@@ -28,13 +28,13 @@ impl Node {
 
     /// Waits until this node leads, and runs `task` until the node loses the leadership. Passes the term to `task`, and returns
     /// it.
-    pub async fn lead_one_term<F: Future<Output = Infallible>>(&self, task: impl FnOnce(u64) -> F) -> u64 {
+    pub async fn lead_one_term<F: Future<Output = !>>(&self, task: impl FnOnce(u64) -> F) -> u64 {
         let term = self.wait_for_leadership().await;
         tokio::select! {
             // A task must not take another step once the loss is known.
             biased;
             () = self.wait_for_leadership_loss(term) => term,
-            never = task(term) => match never {},
+            never = task(term) => never,
         }
     }
 

@@ -212,7 +212,7 @@ pub(crate) fn peers(metrics: &Metrics) -> Vec<PeerStatus> {
         PeerStatus {
             id: AuthorityNodeId(*id),
             matched,
-            lag: metrics.last_log_index.map(|last| last.saturating_sub(matched.map_or(0, |matched| matched))),
+            lag: metrics.last_log_index.map(|last| last.saturating_sub(matched.unwrap_or(0))),
             last_ack_ms: acked.map(|acked| milliseconds(acked.elapsed())),
         }
     };

@@ -31,7 +31,7 @@ mod search;
 mod status_updates;
 mod upgrades;
 
-use std::{convert::Infallible, future::pending, sync::Arc, time::Duration};
+use std::{future::pending, sync::Arc, time::Duration};
 
 use bursar_archives::{ArchiveService, Mirrors, Repositories};
 use bursar_domain::encoding::DecodeError;
@@ -43,6 +43,7 @@ use bursar_net::{
 };
 use bursar_protocol::StatusUpdate;
 use bursar_restic::SharedPort;
+use futures_util::FutureExt;
 use tokio::{
     sync::watch::{self, error::RecvError},
     time::timeout,
@@ -191,13 +192,13 @@ impl Member {
             disk_usage: Arc::clone(&disk_usage),
             level: Arc::clone(&level),
         };
-        tasks.spawn("store point monitor", async move { never(store_points.run().await) });
+        tasks.spawn("store point monitor", async move { store_points.run().await });
         let probes = probes::Probes {
             dialer: self.dialer(REQUEST_BYTES_MAX),
             fleet_projection: fleet_projection.subscribe(),
             probe_results: Arc::clone(&probe_results),
         };
-        tasks.spawn("port prober", async move { never(probes.run().await) });
+        tasks.spawn("port prober", async move { probes.run().await });
         let successes = watch::Sender::new(0);
         let reporting = self.search(FRAME_BYTES_MAX, fleet_projection.subscribe(), successes.clone());
         let following = self.search(FOLLOW_FRAME_BYTES_MAX, fleet_projection.subscribe(), successes.clone());
@@ -217,13 +218,13 @@ impl Member {
             reports,
             scrub_positions: Arc::new(directory.scrub_positions(Arc::clone(&environment.blocking), fleet_projection.subscribe())),
         });
-        tasks.spawn("archive reporter", async move { never(reporter.run().await) });
-        tasks.spawn("archives", async move { never(archives.run().await) });
+        tasks.spawn("archive reporter", async move { reporter.run().await });
+        tasks.spawn("archives", async move { archives.run().await });
         let search = self.search(FRAME_BYTES_MAX, fleet_projection.subscribe(), successes);
         let upgrade = self.upgrade(answers.subscribe(), search, Arc::clone(&outbox));
         let reports = upgrades::report_installed(Arc::clone(&upgrade.programs), Arc::clone(&level), Arc::clone(&outbox));
-        tasks.spawn("installed version", async move { never(reports.await) });
-        tasks.spawn("upgrades", async move { never(upgrade.run().await) });
+        tasks.spawn("installed version", reports.map(|never| never));
+        tasks.spawn("upgrades", async move { upgrade.run().await });
         let renewal = Renewal {
             directory: Arc::clone(directory),
             server: Arc::clone(server),
@@ -333,7 +334,7 @@ impl Member {
         let (blocking, clock) = (Arc::clone(&self.environment.blocking), Arc::clone(&self.environment.clock));
         let files = CertificateFiles { paths, parse: HostCertificate::from_pem, files: self.directory.files(), blocking, clock };
         let (acceptor, reloading) = files.load_with_facts(of_cluster, facts).await.map_err(MemberError::DeviceCertificate)?;
-        tasks.spawn("certificate for devices", async move { never(reloading.await) });
+        tasks.spawn("certificate for devices", reloading.map(|never| never));
         Ok(acceptor)
     }
 
@@ -415,8 +416,4 @@ async fn wait_until_proven(mut connections: [watch::Receiver<bool>; 2], period: 
             Err(_elapsed) => return Ok(()),
         }
     }
-}
-
-fn never(ended: Infallible) -> MemberError {
-    match ended {}
 }

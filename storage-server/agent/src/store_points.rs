@@ -9,7 +9,7 @@ mod created;
 mod identity;
 mod monitor;
 
-use std::{collections::BTreeMap, convert::Infallible, io, path::PathBuf, sync::Arc};
+use std::{collections::BTreeMap, io, path::PathBuf, sync::Arc};
 
 use bursar_domain::{ClusterId, ServerId, StorePointId, projection, store_point::OfflineReason};
 use bursar_net::{Folder, TaskSet, Volumes};
@@ -98,7 +98,7 @@ struct Monitored {
 
 impl StorePoints {
     /// Monitors the store points in the projection and adapts when it changes.
-    pub(crate) async fn run(mut self) -> Infallible {
+    pub(crate) async fn run(mut self) -> ! {
         let mut monitored = BTreeMap::new();
         let mut monitors = TaskSet::new();
         loop {
@@ -109,10 +109,10 @@ impl StorePoints {
             tokio::select! {
                 changed = self.fleet_projection.changed() => if changed.is_err() {
                     // The sender is gone: the server is shutting down.
-                    return std::future::pending().await;
+                    std::future::pending::<!>().await;
                 },
                 Some(ended) = monitors.join_next() => match ended {
-                    Ok(never) => match never {},
+                    Ok(never) => never,
                     Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
                     // The task was aborted because its store point was removed.
                     Err(_aborted) => {}
@@ -127,7 +127,7 @@ impl StorePoints {
         &self,
         desired: &BTreeMap<StorePointId, projection::StorePoint>,
         monitored: &mut BTreeMap<StorePointId, Monitored>,
-        monitors: &mut TaskSet<Infallible>,
+        monitors: &mut TaskSet<!>,
     ) {
         monitored.retain(|store_point, Monitored { monitor, .. }| {
             let remains = desired.contains_key(store_point);

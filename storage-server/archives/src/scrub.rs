@@ -2,7 +2,7 @@
 //!
 //! A round has a schedule that ends well within the interval. While it is ahead of that schedule, it pauses for clients.
 
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bursar_domain::{StorePointId, Timestamp, archive::CopyId};
@@ -103,7 +103,7 @@ pub struct Scrub<'s> {
 
 impl Scrub<'_> {
     #[boxed]
-    pub async fn run(&self, saved: Option<ScrubPosition>) -> Infallible {
+    pub async fn run(&self, saved: Option<ScrubPosition>) -> ! {
         tokio::select! {
             biased;
             never = self.make_rounds(saved) => never,
@@ -116,7 +116,7 @@ impl Scrub<'_> {
         self.host.now()
     }
 
-    async fn make_rounds(&self, saved: Option<ScrubPosition>) -> Infallible {
+    async fn make_rounds(&self, saved: Option<ScrubPosition>) -> ! {
         let mut position = saved.unwrap_or_else(|| ScrubPosition::at_start(self.now(), self.now()));
         loop {
             if position.is_finished {
@@ -151,7 +151,7 @@ impl Scrub<'_> {
         self.bytes_per_second.max(needed)
     }
 
-    async fn verify_reads(&self) -> Infallible {
+    async fn verify_reads(&self) -> ! {
         let mut scrubber = Scrubber::new(self.store, Some(self.bytes_per_second));
         loop {
             if let Err(error) = scrubber.verify_next_read().await {
@@ -160,7 +160,7 @@ impl Scrub<'_> {
         }
     }
 
-    async fn compare_after_backups(&self) -> Infallible {
+    async fn compare_after_backups(&self) -> ! {
         loop {
             sleep(COMPARISON_INTERVAL).await;
             self.store.compare_due_copies().await;

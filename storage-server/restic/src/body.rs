@@ -19,7 +19,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(300);
 pub(crate) type ResponseBody = UnsyncBoxBody<Bytes, ArchiveRefusal>;
 
 pub(crate) fn text(text: String) -> ResponseBody {
-    Full::from(text).map_err(|never| match never {}).boxed_unsync()
+    Full::from(text).map_err(|never| never).boxed_unsync()
 }
 
 pub(crate) fn stream(chunks: Box<dyn Chunks>, work: Work) -> ResponseBody {

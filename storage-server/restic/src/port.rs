@@ -1,7 +1,6 @@
 //! Serves HTTP on a port that also speaks the framed protocol, so that operators have no further port to open.
 
 use std::{
-    convert::Infallible,
     net::SocketAddr,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
@@ -73,7 +72,7 @@ impl SharedPort {
         });
         let service = service_fn(move |request| {
             let client = Arc::clone(&client);
-            async move { Ok::<_, Infallible>(client.respond(request).await) }
+            async move { Ok::<_, !>(client.respond(request).await) }
         });
         // Without half-close, a request is dropped when its client disconnects. Deletions rely on that.
         let http = http1::Builder::new()

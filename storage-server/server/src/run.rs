@@ -1,6 +1,6 @@
 //! `bursar storage-server run`
 
-use std::{convert::Infallible, path::Path, sync::Arc};
+use std::{path::Path, sync::Arc};
 
 use bursar_agent::{
     DataDirectory, DirectoryError, Environment, JoiningServer, ListenError, Member, MemberError, Ports, Server, TaskStopped,
@@ -111,7 +111,7 @@ async fn serve(
     server: &Arc<Server>,
     programs: &Arc<dyn Programs>,
     mut on_listening: impl FnMut(),
-) -> Result<Infallible, RunError> {
+) -> Result<!, RunError> {
     let transport = &world.transport;
     loop {
         let environment = environment(world, Arc::clone(programs));

@@ -259,7 +259,6 @@ struct NodeStatus {
 mod tests {
     use std::{
         collections::BTreeMap,
-        convert::Infallible,
         sync::{
             Mutex,
             atomic::{AtomicUsize, Ordering},
@@ -307,7 +306,7 @@ mod tests {
             (api, address)
         }
 
-        async fn answer(self: Arc<Self>, request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Infallible> {
+        async fn answer(self: Arc<Self>, request: Request<Incoming>) -> Result<Response<Full<Bytes>>, !> {
             let (head, body) = request.into_parts();
             assert_eq!(head.headers[AUTHORIZATION], "Bearer secret");
             let body = body.collect().await.unwrap().to_bytes();

@@ -8,6 +8,7 @@ const { createServer } = require("node:https");
 const { text } = require("node:stream/consumers");
 
 const [packages, settingsFile] = process.argv.slice(2);
+const { Provider } = require(require.resolve("oidc-provider", { paths: [packages] }));
 const { port, tls, client } = JSON.parse(readFileSync(settingsFile));
 
 const state = {
@@ -33,7 +34,7 @@ function forge(token, key) {
 }
 
 // Grants are kept outside of it, so they outlast a new key.
-function newProvider(Provider, key) {
+function newProvider(key) {
   const provider = new Provider(`https://localhost:${port}`, {
     clients: [{ ...client, grant_types: ["authorization_code", "refresh_token", "urn:ietf:params:oauth:grant-type:device_code"] }],
     jwks: { keys: [{ ...key.privateKey.export({ format: "jwk" }), kid: key.kid }] },
@@ -81,16 +82,14 @@ async function interact(provider, context) {
   await provider.interactionFinished(request, response, { login: { accountId: grant.accountId }, consent: { grantId: await grant.save() } });
 }
 
-import(require.resolve("oidc-provider", { paths: [packages] })).then(({ default: Provider }) => {
-  let key = newKey();
-  let respond = newProvider(Provider, key);
-  const server = createServer(tls, async (request, response) => {
-    if (request.url !== "/control") return state.is_down ? request.socket.destroy() : respond(request, response);
-    const { rotate_key, ...changes } = JSON.parse(await text(request));
-    Object.assign(state, changes);
-    key = rotate_key ? newKey() : key;
-    respond = newProvider(Provider, key);
-    response.end();
-  });
-  server.listen(port, "127.0.0.1");
+let key = newKey();
+let respond = newProvider(key);
+const server = createServer(tls, async (request, response) => {
+  if (request.url !== "/control") return state.is_down ? request.socket.destroy() : respond(request, response);
+  const { rotate_key, ...changes } = JSON.parse(await text(request));
+  Object.assign(state, changes);
+  key = rotate_key ? newKey() : key;
+  respond = newProvider(key);
+  response.end();
 });
+server.listen(port, "127.0.0.1");

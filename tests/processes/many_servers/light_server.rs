@@ -2,7 +2,6 @@
 
 use std::{
     collections::BTreeMap,
-    convert::Infallible,
     sync::{
         Arc, Mutex, OnceLock,
         atomic::{AtomicU64, Ordering::Relaxed},
@@ -106,8 +105,8 @@ pub async fn run(machine: Machine, shared: Arc<Shared>) {
     let (acceptor, limits) = (credentials.member_acceptor(), ConnectionLimits::default());
     tokio::select! {
         () = serve_peers(machine.listener, acceptor, limits, ConnectionMeter::new(), port, shutdown) => {}
-        never = server.report() => match never {},
-        never = server.follow() => match never {},
+        never = server.report() => never,
+        never = server.follow() => never,
     }
 }
 
@@ -149,7 +148,7 @@ impl LightServer {
         random() as usize % self.nodes.len()
     }
 
-    async fn report(&self) -> Infallible {
+    async fn report(&self) -> ! {
         let (mut node, mut schedule) =
             (self.random_node(), CertificateSchedule { next_at: Instant::now(), has_succeeded: false });
         loop {
@@ -162,7 +161,7 @@ impl LightServer {
             tokio::select! {
                 () = self.send_heartbeats(&caller) => {}
                 () = caller.closed() => {}
-                never = other_calls => match never {},
+                never = other_calls => never,
             }
         }
     }
@@ -192,7 +191,7 @@ impl LightServer {
         }
     }
 
-    async fn check_certificate(&self, caller: &Caller, schedule: &mut CertificateSchedule) -> Infallible {
+    async fn check_certificate(&self, caller: &Caller, schedule: &mut CertificateSchedule) -> ! {
         loop {
             sleep_until(schedule.next_at).await;
             let mut delay = RETRY_DELAY;
@@ -205,7 +204,7 @@ impl LightServer {
         }
     }
 
-    async fn follow(&self) -> Infallible {
+    async fn follow(&self) -> ! {
         let mut node = self.random_node();
         loop {
             let Link { mut reader, mut writer, .. } = self.connect(&mut node, Lane::Follow, &self.shared.feed_dials).await;

@@ -8,7 +8,7 @@ use bursar_api::{ReleaseFileError, ReleaseFiles};
 use bursar_domain::{Hash, release::File};
 use bursar_releases::{Manifest, TEMPLATE, sign};
 use bytes::Bytes;
-use minisign::KeyPair;
+use minisign::{KeyAlgorithm, KeyPair};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -95,7 +95,7 @@ pub struct Publisher {
 
 impl Publisher {
     pub fn with_new_key() -> Self {
-        let KeyPair { pk, sk } = KeyPair::generate_unencrypted_keypair().unwrap();
+        let KeyPair { pk, sk } = KeyPair::generate_unencrypted_keypair(KeyAlgorithm::Ed25519).unwrap();
         Self { secret_key: sk.to_box(None).unwrap().into_string(), public_key: pk.to_box().unwrap().into_string() }
     }
 

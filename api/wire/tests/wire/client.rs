@@ -744,6 +744,7 @@ async fn rejected_stream_returns_a_problem() {
 fn secure_world() -> (World, String) {
     let key = rcgen::KeyPair::generate().unwrap();
     let certificate = rcgen::CertificateParams::new(vec!["a".to_owned()]).unwrap().self_signed(&key).unwrap();
+    #[expect(deprecated, reason = "ring is the provider of the product")]
     let config = rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
         .with_protocol_versions(&[&rustls::version::TLS13])
         .unwrap()

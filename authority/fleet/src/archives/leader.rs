@@ -1,6 +1,6 @@
 //! Runs the plan of [`bursar_domain::plan::archives`] while this node leads.
 
-use std::{convert::Infallible, future::pending, sync::Arc, time::Duration};
+use std::{future::pending, sync::Arc, time::Duration};
 
 use bursar_domain::{
     Actor, Command, Duty, ObjectRef, RequestId, State, Timestamp,
@@ -22,12 +22,12 @@ const IDLE_PAUSE_FACTOR: u32 = 50;
 const CLOCK_CHECK_DELAY: Duration = Duration::from_millis(100);
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub(crate) async fn run(tasks: &LeaderTasks<'_>) -> Infallible {
+pub(crate) async fn run(tasks: &LeaderTasks<'_>) -> ! {
     let (fleet, node) = (tasks.fleet, &tasks.fleet.node);
     loop {
         if node.wait_for_state(|state| has_work(state).then_some(())).await.is_none() {
             // The node has stopped.
-            return pending().await;
+            pending::<!>().await;
         }
         // A wrong clock must not end cold storage.
         if !node.is_time_confirmed() {

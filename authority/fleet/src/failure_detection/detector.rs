@@ -1,14 +1,12 @@
 //! Failure detection: runs the plan of [`bursar_domain::plan::failure_detection`] periodically.
 
-use std::convert::Infallible;
-
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::propose_all;
 use crate::duties::LeaderTasks;
 
 /// Checks for silent and recovered servers at a fixed interval.
-pub(crate) async fn run(tasks: &LeaderTasks<'_>) -> Infallible {
+pub(crate) async fn run(tasks: &LeaderTasks<'_>) -> ! {
     let check_interval = tasks.fleet.config.check_interval();
     let mut tick = interval(check_interval);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -1,6 +1,6 @@
 //! Runs the plan of [`bursar_domain::plan::health`] while this node leads.
 
-use std::{collections::BTreeMap, convert::Infallible, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 use bursar_domain::{
     State,
@@ -18,7 +18,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(CHECK_INTERVAL_MS);
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Checks the authority nodes, the clocks and the current upgrade.
-pub(crate) async fn run(tasks: &LeaderTasks<'_>) -> Infallible {
+pub(crate) async fn run(tasks: &LeaderTasks<'_>) -> ! {
     let node = &tasks.fleet.node;
     let mut monitor = HealthMonitor::new(tasks.fleet.config.detection_window_ms());
     // Once in each term, so that an acknowledged alert returns only with another election.

@@ -3,7 +3,6 @@
 
 use std::{
     collections::BTreeMap,
-    convert::Infallible,
     io,
     path::PathBuf,
     sync::{Arc, Mutex, PoisonError},
@@ -71,7 +70,7 @@ impl NodeDisks {
 }
 
 /// Measures and reports the free space periodically.
-pub(crate) async fn run(fleet: &Shared) -> Infallible {
+pub(crate) async fn run(fleet: &Shared) -> ! {
     let here = AuthorityNodeId(fleet.dialer.me.member.id);
     loop {
         if let Some(own) = fleet.disks.measure().await {

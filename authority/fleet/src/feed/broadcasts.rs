@@ -3,7 +3,7 @@
 //! During constant writes the feeds of a busy node pause between two reads, see [`Pace`]. Records for all servers are rare and
 //! urgent, because they have the addresses of the authority nodes. One task looks for them on behalf of all feeds.
 
-use std::{convert::Infallible, future::pending, sync::atomic::Ordering::Relaxed, time::Duration};
+use std::{future::pending, sync::atomic::Ordering::Relaxed, time::Duration};
 
 use bursar_domain::{Cursor, DestinationId, Reader, Revision, ServerId};
 use tokio::time::sleep;
@@ -18,7 +18,7 @@ const PACE_INTERVAL: Duration = Duration::from_secs(1);
 /// A server that does not exist, so it is only in the audience of all servers.
 const ANY_SERVER: Reader = Reader::Server { server: ServerId(u64::MAX), destination: DestinationId(u64::MAX) };
 
-pub(crate) async fn run(fleet: &Shared) -> Infallible {
+pub(crate) async fn run(fleet: &Shared) -> ! {
     let mut revisions = fleet.node.revisions();
     let mut position = fleet.node.latest().cursor();
     while revisions.changed().await.is_ok() {

@@ -5,7 +5,7 @@
 //! this leader or the next one. If the response to the certificate was lost, the machine presents its new certificate instead of
 //! its self-signed one, and is called as a member.
 
-use std::{collections::BTreeSet, convert::Infallible, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 
 use bursar_domain::{
     Command, Duty, Hash, OperationId, ServerId, State,
@@ -43,7 +43,7 @@ const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Checks for joining servers periodically, and runs one attempt at a time for each of them.
-pub(crate) async fn run(tasks: &LeaderTasks<'_>) -> Infallible {
+pub(crate) async fn run(tasks: &LeaderTasks<'_>) -> ! {
     let mut tick = interval(CHECK_INTERVAL);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let permits = &Semaphore::new(ATTEMPTS_MAX);

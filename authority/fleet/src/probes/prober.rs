@@ -1,6 +1,6 @@
 //! Port probes from every authority node. A server cannot determine by itself whether other machines reach it.
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use bursar_domain::{
     AuthorityNodeId, ServerId, State,
@@ -36,7 +36,7 @@ struct PortProbeResult {
 }
 
 /// Probes all members periodically and reports the results to the leader.
-pub(crate) async fn run(fleet: &Shared) -> Infallible {
+pub(crate) async fn run(fleet: &Shared) -> ! {
     let (mut after, mut leader, mut unreported) = (None, None, 0);
     loop {
         if leader != fleet.node.leader() {

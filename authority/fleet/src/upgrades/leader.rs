@@ -1,6 +1,6 @@
 //! Runs the plan of [`bursar_domain::plan::upgrade`] while this node leads.
 
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 
 use bursar_domain::{
     AuthorityNodeId, Duty,
@@ -21,7 +21,7 @@ const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Takes the next step of the current upgrade every second, and on each change of the state.
-pub(crate) async fn run(tasks: &LeaderTasks<'_>) -> Infallible {
+pub(crate) async fn run(tasks: &LeaderTasks<'_>) -> ! {
     let mut revisions = tasks.fleet.node.revisions();
     let mut tick = interval(PLAN_INTERVAL);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -139,7 +139,7 @@ impl Cluster {
         let duties = tokio::spawn(async move {
             // Dropping the trigger would stop the control port.
             let _served = control_trigger;
-            match background.run_background_tasks().await {}
+            background.run_background_tasks().await
         });
         Running { node, fleet, trigger, tasks: vec![peers, control, duties] }
     }

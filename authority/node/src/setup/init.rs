@@ -123,7 +123,7 @@ pub(crate) fn facts(program: &ProgramFacts, store: StoreId, config: &Config) -> 
         version,
         supported,
         // A cluster of a lower level does not have this field.
-        platform: Some(platform).filter(|_| supported >= Level::THIRD),
+        platform: (supported >= Level::THIRD).then_some(platform),
     }
 }
 

@@ -3,7 +3,7 @@
 //! A node issues its own certificate, because it has the key of the certificate authority. That needs no quorum, so it also works
 //! after the certificates of all nodes have expired.
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use bursar_domain::{
     Actor, AuthorityNodeId, Level, State, Timestamp,
@@ -79,7 +79,7 @@ impl Renewal {
     }
 
     #[boxed]
-    pub(crate) async fn run(self, node: &Node, blocking: &dyn Blocking) -> Infallible {
+    pub(crate) async fn run(self, node: &Node, blocking: &dyn Blocking) -> ! {
         let renewal = Arc::new(self);
         let mut is_new = false;
         let mut idle_with = None;
@@ -169,7 +169,7 @@ fn log_renewal(renewed: &Result<Timestamp, RenewalError>) {
 /// A task of the leader: reports when certificates come close to their expiry, and when a rotation is complete. Retires the
 /// certificate authority for devices when it has expired.
 #[boxed]
-pub(crate) async fn check_certificates(node: &Node) -> Infallible {
+pub(crate) async fn check_certificates(node: &Node) -> ! {
     let (mut parsed_pem, mut parsed_expiry) = (String::new(), None);
     let mut idle_with = None;
     loop {

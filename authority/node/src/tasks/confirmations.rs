@@ -5,7 +5,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    convert::Infallible,
     time::Duration,
 };
 
@@ -60,7 +59,7 @@ struct Attempt {
 impl Confirmer {
     /// One task for each provider, so that a slow one delays only its own users.
     #[boxed]
-    pub(crate) async fn run(&self) -> Infallible {
+    pub(crate) async fn run(&self) -> ! {
         let (mut tasks, mut served) = (TaskSet::new(), BTreeSet::new());
         loop {
             sleep(CHECK_INTERVAL).await;

@@ -1,7 +1,6 @@
 //! A task of each node: reports when the disk of its data directory is nearly full, and when it has room again.
 
 use std::{
-    convert::Infallible,
     io,
     path::{Path, PathBuf},
     sync::Arc,
@@ -18,7 +17,7 @@ use tokio::time::sleep;
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 #[boxed]
-pub(crate) async fn run(world: &World, node: &Node, directory: &Path) -> Infallible {
+pub(crate) async fn run(world: &World, node: &Node, directory: &Path) -> ! {
     loop {
         sleep(CHECK_INTERVAL).await;
         let (volumes, path) = (Arc::clone(&world.volumes), PathBuf::from(directory));

@@ -1,7 +1,7 @@
 //! One-time tasks after a start: initialise the cluster, submit a new setup secret or the name and site of the node, and
 //! delete files that are no longer needed.
 
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 
 use bursar_domain::{Actor, Hash, Rejection, RequestId, State, Submission, authority_node, cluster};
 use bursar_macros::boxed;
@@ -25,7 +25,7 @@ pub(crate) async fn finish_initialisation(
     founding: Option<Submission>,
     overrides: &[AddressOverride],
     node: &Node,
-) -> Result<Infallible, RunError> {
+) -> Result<!, RunError> {
     if let Some(founding) = founding {
         initialise_cluster(directory, founding, node).await?;
     }

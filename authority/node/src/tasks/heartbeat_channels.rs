@@ -2,7 +2,7 @@
 //!
 //! Nothing is recorded or retried. A call says that a leader has a quorum and can commit, so it could raise and send an alert.
 
-use std::{collections::BTreeMap, convert::Infallible, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bursar_domain::ChannelId;
 use bursar_macros::boxed;
@@ -17,11 +17,11 @@ use super::notifications::Notifier;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 #[boxed]
-pub(crate) async fn run(notifier: &Notifier) -> Infallible {
+pub(crate) async fn run(notifier: &Notifier) -> ! {
     notifier.node.while_leading(|| lead(notifier)).await
 }
 
-async fn lead(Notifier { node, sender, cluster_key }: &Notifier) -> Infallible {
+async fn lead(Notifier { node, sender, cluster_key }: &Notifier) -> ! {
     let (mut calls, mut called_at) = (TaskSet::new(), BTreeMap::<ChannelId, Instant>::new());
     loop {
         sleep(CHECK_INTERVAL).await;

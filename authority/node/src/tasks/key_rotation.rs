@@ -1,6 +1,6 @@
 //! The part of this node in a rotation of the cluster key: it reports its recipient, and as the leader creates the new key.
 
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 
 use bursar_domain::{
     Actor, State,
@@ -20,7 +20,7 @@ use tracing::debug;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 #[boxed]
-pub(crate) async fn run(node: &Node, stored: &ClusterKey, entropy: &dyn Entropy) -> Infallible {
+pub(crate) async fn run(node: &Node, stored: &ClusterKey, entropy: &dyn Entropy) -> ! {
     loop {
         sleep(CHECK_INTERVAL).await;
         let state = node.latest();

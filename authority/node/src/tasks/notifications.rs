@@ -1,6 +1,6 @@
 //! A task of the leader: fills the outbox, sends its messages, and records each attempt.
 
-use std::{collections::BTreeSet, convert::Infallible, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use bursar_domain::{
     Actor, ChannelId, Duty, Level, ObjectRef, RequestId, State,
@@ -28,11 +28,11 @@ pub(crate) struct Notifier {
 impl Notifier {
     /// Losing the leadership cancels running attempts. The next leader repeats them.
     #[boxed]
-    pub(crate) async fn run(&self) -> Infallible {
+    pub(crate) async fn run(&self) -> ! {
         self.node.while_leading(|| self.lead()).await
     }
 
-    async fn lead(&self) -> Infallible {
+    async fn lead(&self) -> ! {
         // One task for each channel with work, so that a slow server delays only its own messages.
         let mut tasks: TaskSet<ChannelId> = TaskSet::new();
         let mut busy = BTreeSet::new();

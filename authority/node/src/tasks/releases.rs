@@ -2,7 +2,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    convert::Infallible,
     future::pending,
     sync::Arc,
     time::Duration,
@@ -42,7 +41,7 @@ impl Retention {
 
 /// Fetches the missing files whenever other ones are needed, and deletes those that are not needed any more.
 #[boxed]
-pub(crate) async fn replicate(store: &ReleaseStore) -> Infallible {
+pub(crate) async fn replicate(store: &ReleaseStore) -> ! {
     // Before feature level 3 there are no releases. From then on, all nodes know `Lane::Files`.
     let mut retention = Retention::default();
     loop {

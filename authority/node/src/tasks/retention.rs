@@ -2,7 +2,7 @@
 
 mod planner;
 
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 
 use bursar_domain::{Actor, Command, Duty, ObjectRef, Revision, State, cluster, would_change_at};
 use bursar_macros::boxed;
@@ -19,11 +19,11 @@ const SUBMIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Applies the policy while this node leads.
 #[boxed]
-pub(crate) async fn run(node: &Node, blocking: &dyn Blocking) -> Infallible {
+pub(crate) async fn run(node: &Node, blocking: &dyn Blocking) -> ! {
     node.while_leading(|| apply_policy(node, blocking)).await
 }
 
-async fn apply_policy(node: &Node, blocking: &dyn Blocking) -> Infallible {
+async fn apply_policy(node: &Node, blocking: &dyn Blocking) -> ! {
     let mut size = Size::default();
     loop {
         sleep(CHECK_INTERVAL).await;

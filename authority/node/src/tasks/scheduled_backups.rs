@@ -4,7 +4,6 @@ mod verifier;
 mod watchdog;
 
 use std::{
-    convert::Infallible,
     io,
     path::{Path, PathBuf},
     sync::Arc,
@@ -97,11 +96,11 @@ impl<'w> ScheduledBackups<'w> {
     }
 
     #[boxed]
-    pub(crate) async fn run(&self) -> Infallible {
+    pub(crate) async fn run(&self) -> ! {
         self.node.while_leading(|| self.lead()).await
     }
 
-    async fn lead(&self) -> Infallible {
+    async fn lead(&self) -> ! {
         // Independent of each other, so that a backup on a hanging disk becomes overdue.
         tokio::select! {
             never = self.take_backups() => never,
@@ -109,7 +108,7 @@ impl<'w> ScheduledBackups<'w> {
         }
     }
 
-    async fn check_age(&self) -> Infallible {
+    async fn check_age(&self) -> ! {
         loop {
             sleep(CHECK_INTERVAL).await;
             let (state, now) = (self.node.latest(), self.node.time().ledger);
@@ -119,7 +118,7 @@ impl<'w> ScheduledBackups<'w> {
         }
     }
 
-    async fn take_backups(&self) -> Infallible {
+    async fn take_backups(&self) -> ! {
         // The settings of the last attempt that was not recorded as a success, and the time of the next one.
         let mut retry: Option<(Settings, Instant)> = None;
         loop {

@@ -1,6 +1,6 @@
 //! Upgrades of this node. It follows its own state, and has the files of all releases: see [`crate::services::releases`].
 
-use std::{convert::Infallible, future::pending, sync::Arc, time::Duration};
+use std::{future::pending, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use bursar_artifacts::{Artifact, StoreError, TransferError};
@@ -49,7 +49,7 @@ pub(crate) fn node_upgrade(
 /// Confirms that this version works after the node has been ready for the probation period without interruption: it had a quorum
 /// and everything that was committed.
 #[boxed]
-pub(crate) async fn confirm_program(node: &Node, programs: &dyn Programs, probation: Duration) -> Infallible {
+pub(crate) async fn confirm_program(node: &Node, programs: &dyn Programs, probation: Duration) -> ! {
     node.set_on_probation(true);
     while node.status_when(Instant::now() + CONFIRMATION_TIMEOUT, |status| status.confirmed).await.is_some() {
         let end = Instant::now() + probation;
@@ -68,7 +68,7 @@ pub(crate) async fn confirm_program(node: &Node, programs: &dyn Programs, probat
 
 /// Reports the version of the installed program, so that the status shows a newer one.
 #[boxed]
-pub(crate) async fn report_installed(node: &Node, programs: &dyn Programs) -> Infallible {
+pub(crate) async fn report_installed(node: &Node, programs: &dyn Programs) -> ! {
     let (actor, machine) = (Actor::AuthorityNode(node.id()), Machine::AuthorityNode(node.id()));
     loop {
         sleep(INSTALLED_CHECK_INTERVAL).await;

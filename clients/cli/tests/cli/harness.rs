@@ -2,7 +2,6 @@
 
 use std::{
     collections::VecDeque,
-    convert::Infallible,
     fs,
     io::{self, Cursor, Write},
     os::unix::fs::PermissionsExt,
@@ -207,7 +206,7 @@ async fn respond(
     requests: Arc<Mutex<Vec<Value>>>,
     probes: Arc<AtomicUsize>,
     request: Request<Incoming>,
-) -> Result<Response<Full<Bytes>>, Infallible> {
+) -> Result<Response<Full<Bytes>>, !> {
     let line = format!("{} {}", request.method(), request.uri());
     let is_expected = expected.lock().unwrap().front().is_some_and(|next| next.request == line);
     // Most commands check for a quorum first. Only the tests of that check expect the request explicitly.

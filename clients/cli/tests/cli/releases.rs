@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 use bursar_releases::TEMPLATE;
 use bursar_wire::{Problem, objects::ObjectRef, problem::FieldError};
-use minisign::KeyPair;
+use minisign::{KeyAlgorithm, KeyPair};
 use serde_json::{Value, json};
 use snapbox::{Data, assert_data_eq};
 
@@ -27,7 +27,7 @@ async fn offline() -> Harness {
 async fn publish(harness: &Harness) -> String {
     fs::write(harness.path(FILE), "content").unwrap();
     fs::write(harness.path("template.json"), format!("\u{feff}{}", TEMPLATE.replace('\n', "\r\n"))).unwrap();
-    let secret = KeyPair::generate_unencrypted_keypair().unwrap().sk.to_box(None).unwrap().into_string();
+    let secret = KeyPair::generate_unencrypted_keypair(KeyAlgorithm::Ed25519).unwrap().sk.to_box(None).unwrap().into_string();
     let key = harness.secret_file("minisign.key", &secret);
     let (template, manifest) = (harness.path("template.json"), harness.path("manifest.json"));
     let created = harness.run(&format!("release create --from {} --out {}", template.display(), manifest.display())).await;
@@ -167,7 +167,7 @@ async fn public_key_cannot_sign() {
 async fn key_derivation_is_announced() {
     let harness = offline().await;
     publish(&harness).await;
-    let pair = KeyPair::generate_encrypted_keypair(Some("password".to_owned())).unwrap();
+    let pair = KeyPair::generate_encrypted_keypair(KeyAlgorithm::Ed25519, Some("password".to_owned())).unwrap();
     let key = harness.secret_file("encrypted.key", &pair.sk.to_box(None).unwrap().into_string());
     let password = harness.secret_file("password", "password\n");
     let manifest = harness.path("manifest.json");
@@ -179,7 +179,7 @@ async fn key_derivation_is_announced() {
 async fn key_with_an_empty_password_signs() {
     let harness = offline().await;
     publish(&harness).await;
-    let pair = KeyPair::generate_encrypted_keypair(Some(String::new())).unwrap();
+    let pair = KeyPair::generate_encrypted_keypair(KeyAlgorithm::Ed25519, Some(String::new())).unwrap();
     let key = harness.secret_file("encrypted.key", &pair.sk.to_box(None).unwrap().into_string());
     let result = harness.run(&format!("release sign {} --key {key}", harness.path("manifest.json").display())).await;
     assert_eq!(result.code, 0, "{result:?}");

@@ -26,7 +26,7 @@ pub(super) async fn explain_further(context: &Context, dialog: &Dialog, inputs: 
         let cause = inputs.iter().enumerate().find_map(|(index, input)| Some((index, input.field.refusal(&error)?)));
         let Some((index, message)) = cause.filter(|(index, _)| inputs[*index].is_changed() && !is_reset[*index]) else { return };
         is_reset[index] = true;
-        inputs[index].error = Some(message).filter(|_| !depends_on_other_fields(&error));
+        inputs[index].error = (!depends_on_other_fields(&error)).then_some(message);
     }
 }
 

@@ -103,7 +103,7 @@ impl Cluster {
             MachineUpgrade { coordinator, programs: programs.clone(), store, keeps_files: false, platform: PLATFORM.into() };
         let machine = tokio::spawn(async move {
             tokio::select! {
-                never = upgrade.run() => match never {},
+                never = upgrade.run() => never,
                 // The machine ends then.
                 () = programs.switched() => {}
             }

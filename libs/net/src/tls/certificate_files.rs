@@ -1,7 +1,6 @@
 //! An operator's own certificate in files. They are read again when they change, as they do after each renewal.
 
 use std::{
-    convert::Infallible,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -47,10 +46,7 @@ pub struct CertificateFiles {
 
 impl CertificateFiles {
     /// Returns an acceptor, and the task that keeps its certificate current. `others` accepts the clients that ask for another name.
-    pub async fn load(
-        self,
-        others: Arc<dyn Acceptor>,
-    ) -> Result<(Arc<dyn Acceptor>, impl Future<Output = Infallible> + use<>), String> {
+    pub async fn load(self, others: Arc<dyn Acceptor>) -> Result<(Arc<dyn Acceptor>, impl Future<Output = !> + use<>), String> {
         self.load_with_facts(others, watch::Sender::default()).await
     }
 
@@ -60,7 +56,7 @@ impl CertificateFiles {
         self,
         others: Arc<dyn Acceptor>,
         facts: watch::Sender<Option<HostFacts>>,
-    ) -> Result<(Arc<dyn Acceptor>, impl Future<Output = Infallible> + use<>), String> {
+    ) -> Result<(Arc<dyn Acceptor>, impl Future<Output = !> + use<>), String> {
         let contents = self.contents().await?;
         let certificate = self.certificate(&contents)?;
         facts.send_replace(certificate.facts());
@@ -77,7 +73,7 @@ impl CertificateFiles {
         acceptor: Arc<HostAcceptor>,
         facts: watch::Sender<Option<HostFacts>>,
         mut former: Result<[String; 2], String>,
-    ) -> Infallible {
+    ) -> ! {
         loop {
             sleep(CHECK_INTERVAL).await;
             let contents = self.contents().await;

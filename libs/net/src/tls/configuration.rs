@@ -212,7 +212,12 @@ pub(super) fn verify_signature(
 /// the AES-256 suite. Most connections are so short that the handshake dominates their cost.
 fn provider() -> Arc<CryptoProvider> {
     let cipher_suites = vec![TLS13_AES_128_GCM_SHA256, TLS13_AES_256_GCM_SHA384, TLS13_CHACHA20_POLY1305_SHA256];
-    Arc::new(CryptoProvider { cipher_suites, ..ring::default_provider() })
+    Arc::new(CryptoProvider { cipher_suites, ..ring_provider() })
+}
+
+#[expect(deprecated, reason = "ring has no post-quantum algorithms; see docs/decisions/dependencies.md")]
+pub(super) fn ring_provider() -> CryptoProvider {
+    ring::default_provider()
 }
 
 /// Also has the cipher suites of TLS 1.2, the only version that many proxies use for backends.

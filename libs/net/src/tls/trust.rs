@@ -8,7 +8,6 @@ use std::{fmt, io, sync::Arc};
 use bursar_macros::boxed;
 use rustls::{
     ClientConfig, RootCertStore,
-    crypto::ring,
     pki_types::{CertificateDer, ServerName, pem::PemObject},
     version::{TLS12, TLS13},
 };
@@ -93,12 +92,12 @@ fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TrustError> 
 fn verifier(given: Vec<CertificateDer<'static>>) -> Result<Verifier, TrustError> {
     let mut roots = RootCertStore::empty();
     given.iter().try_for_each(|certificate| roots.add(certificate.clone())).map_err(unusable)?;
-    let algorithms = ring::default_provider().signature_verification_algorithms;
+    let algorithms = super::configuration::ring_provider().signature_verification_algorithms;
     Ok(Verifier { roots: Arc::new(roots), given, announced: None, algorithms })
 }
 
 fn client(verifier: Verifier, clock: Arc<dyn WallClock>) -> ClientConfig {
-    ClientConfig::builder_with_details(Arc::new(ring::default_provider()), Arc::new(CertificateTime(clock)))
+    ClientConfig::builder_with_details(Arc::new(super::configuration::ring_provider()), Arc::new(CertificateTime(clock)))
         .with_protocol_versions(&[&TLS13, &TLS12])
         .expect("the provider supports these versions")
         .dangerous()

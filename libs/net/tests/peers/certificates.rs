@@ -266,6 +266,7 @@ async fn https_port_covers_further_names_without_client_certs() {
 fn browser(authority_pem: &str) -> tokio_rustls::TlsConnector {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(authority_pem.as_bytes()).unwrap()).unwrap();
+    #[expect(deprecated, reason = "ring is the provider of the product")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()

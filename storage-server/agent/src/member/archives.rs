@@ -27,7 +27,7 @@ mod transfer;
 mod usage;
 mod write_obstacle;
 
-use std::{convert::Infallible, future::pending, sync::Arc};
+use std::{future::pending, sync::Arc};
 
 use bursar_archives::Mirrors;
 use bursar_domain::{Epoch, Level, Projection, StorePointId, archive::Report, text};
@@ -61,7 +61,7 @@ pub(super) struct Archives {
 }
 
 impl Archives {
-    pub(super) async fn run(self: Arc<Self>) -> Infallible {
+    pub(super) async fn run(self: Arc<Self>) -> ! {
         tokio::select! {
             biased;
             never = Arc::clone(&self).follow_projection() => never,
@@ -78,7 +78,7 @@ impl Archives {
     }
 
     /// Keeps the running work equal to what the projection requires.
-    async fn follow_projection(self: Arc<Self>) -> Infallible {
+    async fn follow_projection(self: Arc<Self>) -> ! {
         let mut updates = self.stores.fleet_projection.clone();
         let (mut jobs, mut store_points, mut terms) = (KeyedTasks::default(), KeyedTasks::default(), KeyedTasks::default());
         let (mut links, mut recorded_address) = (KeyedTasks::default(), None);
@@ -112,14 +112,14 @@ impl Archives {
                 () = store_points.wait_for_stopped() => {}
                 changed = updates.changed() => if changed.is_err() {
                     // The sender is gone: the server is shutting down.
-                    return pending().await;
+                    pending::<!>().await;
                 },
             }
         }
     }
 
     /// A restored ledger lacks the store points that were added after its backup. Only their server still knows their paths.
-    async fn report_dropped_store_points(&self) -> Infallible {
+    async fn report_dropped_store_points(&self) -> ! {
         let mut updates = self.stores.fleet_projection.clone();
         let mut before: Option<(Arc<Projection>, Epoch)> = None;
         loop {
@@ -138,7 +138,7 @@ impl Archives {
                 }
             }
             if updates.changed().await.is_err() {
-                return pending().await;
+                pending::<!>().await;
             }
         }
     }
@@ -151,9 +151,9 @@ impl Archives {
     }
 
     /// Runs the work on a store point whenever it is readable. Its disk can change in between.
-    async fn supervise(self: Arc<Self>, id: StorePointId, epoch: Epoch, has_archives: bool) -> Infallible {
+    async fn supervise(self: Arc<Self>, id: StorePointId, epoch: Epoch, has_archives: bool) -> ! {
         // Without a store, the store point was removed and this task is about to be stopped.
-        let Some(local) = self.stores.get(id) else { return pending().await };
+        let Some(local) = self.stores.get(id) else { pending().await };
         self.stores.clients.forget_reported_locks(id);
         loop {
             self.stores.disk_usage.wait_for_check(id).await;

@@ -42,7 +42,7 @@ impl AuthorityConnection {
                     Ok(reason) => reason,
                     Err(cloned) => return MemberError::Cloned(cloned),
                 },
-                never = certificate_checks.run(&caller) => match never {},
+                never = certificate_checks.run(&caller) => never,
                 () = caller.closed() => "connection lost".to_owned(),
             };
             debug!(%node, reason, "disconnected from the authority node");

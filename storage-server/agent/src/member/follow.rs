@@ -3,7 +3,7 @@
 //! Items that arrive together are applied together and saved once. Changes are published only after they are durable, so after
 //! any failure the server continues from the state on its disk.
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use bursar_domain::{
     Cursor, Hash, Projection, Record, Revision, ServerId,
@@ -76,7 +76,7 @@ impl Follower {
         }
     }
 
-    async fn follow_one(&mut self, link: Link) -> Result<Infallible, FeedEnd> {
+    async fn follow_one(&mut self, link: Link) -> Result<!, FeedEnd> {
         let Link { mut reader, mut writer, .. } = link;
         let since = self.fleet_projection.borrow().position().filter(|_| self.trusts_projection);
         writer.send(&Follow { since, schema: SCHEMA }).await.map_err(try_next_node)?;

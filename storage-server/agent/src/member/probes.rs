@@ -1,7 +1,7 @@
 //! Probes the ports of the authority nodes and of the other servers of the same destination. A probe includes the handshake,
 //! which verifies the identity of the answering node.
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use bursar_domain::{Projection, ServerId, projection::NodeAddresses};
 use bursar_net::{Address, Dialer, Lane, Member, StoreId};
@@ -48,13 +48,13 @@ struct Target {
 
 impl Probes {
     /// Probes all ports periodically, and new ports immediately.
-    pub(super) async fn run(mut self) -> Infallible {
+    pub(super) async fn run(mut self) -> ! {
         let mut next_round = Instant::now();
         loop {
             let fleet_projection = self.fleet_projection.wait_for(|fleet_projection| fleet_projection.projection.is_some()).await;
             let Some(fleet) = fleet_projection.ok().and_then(|fleet_projection| fleet_projection.fleet().cloned()) else {
                 // The sender is gone: the server is shutting down.
-                return std::future::pending().await;
+                std::future::pending::<!>().await;
             };
             let targets = targets(&fleet);
             let (ports, is_round) = (targets.len(), Instant::now() >= next_round);

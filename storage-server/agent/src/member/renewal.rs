@@ -1,7 +1,6 @@
 //! Renewal of the server's certificate. The server asks its authority node regularly, and the node decides whether one is due.
 
 use std::{
-    convert::Infallible,
     future::pending,
     sync::{
         Arc, Mutex, PoisonError,
@@ -86,10 +85,10 @@ impl CertificateChecks {
     }
 
     /// Checks the certificate on this connection until the future is dropped.
-    pub(super) async fn run(&mut self, caller: &Caller) -> Infallible {
+    pub(super) async fn run(&mut self, caller: &Caller) -> ! {
         while self.level.get() < Level::FIFTH {
             if self.heartbeats.changed().await.is_err() {
-                return pending().await;
+                pending::<!>().await;
             }
         }
         if self.renewal.is_new() {

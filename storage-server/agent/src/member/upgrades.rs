@@ -1,6 +1,6 @@
 //! Upgrades of this server. The answers to its heartbeats have its assignments; it does not read the events of upgrades.
 
-use std::{convert::Infallible, future::pending, sync::Arc, time::Duration};
+use std::{future::pending, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use bursar_artifacts::{Artifact, ArtifactStore, StoreError, TransferError, fetch};
@@ -34,7 +34,7 @@ pub(super) struct HeartbeatAnswer {
 }
 
 /// Reports the version of the installed program, so that the status shows a newer one.
-pub(super) async fn report_installed(programs: Arc<dyn Programs>, level: Arc<AgreedLevel>, outbox: Arc<Outbox>) -> Infallible {
+pub(super) async fn report_installed(programs: Arc<dyn Programs>, level: Arc<AgreedLevel>, outbox: Arc<Outbox>) -> ! {
     loop {
         level.wait_for(Level::SIXTH).await;
         if let Some(version) = programs.installed_version().await {

@@ -1,7 +1,6 @@
 //! Monitors one store point.
 
 use std::{
-    convert::Infallible,
     pin::pin,
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
@@ -92,21 +91,21 @@ impl StorePointMonitor {
     }
 
     /// Runs until the store point is removed.
-    pub(super) async fn run(self) -> Infallible {
+    pub(super) async fn run(self) -> ! {
         tokio::select! {
             never = self.monitor() => never,
             never = self.measure() => never,
         }
     }
 
-    async fn monitor(&self) -> Infallible {
+    async fn monitor(&self) -> ! {
         let mut desired = self.desired.clone();
         let is_to_be_created = desired.borrow_and_update().making == DirectoryStatus::Wanted;
         if is_to_be_created && let Err(failure) = self.create().await {
             let (store_point, path) = (self.location.store_point, self.location.path.display());
             warn!(%store_point, %path, ?failure, "cannot create a store point directory");
             self.report(Report::Failed(failure));
-            return std::future::pending().await;
+            std::future::pending::<!>().await;
         }
         loop {
             let begun = Instant::now();
@@ -119,7 +118,7 @@ impl StorePointMonitor {
                 () = sleep_until(begun + CHECK_INTERVAL) => {}
                 changed = desired.changed() => if changed.is_err() {
                     // The store point was removed; this task is about to be aborted.
-                    return std::future::pending().await;
+                    std::future::pending::<!>().await;
                 },
             }
         }
@@ -227,7 +226,7 @@ impl StorePointMonitor {
     }
 
     /// Measures the disk usage periodically while the store point is online, until its archive store counts the bytes.
-    async fn measure(&self) -> Infallible {
+    async fn measure(&self) -> ! {
         let mut is_online = self.is_online.subscribe();
         while !self.disk_usage.is_counted(self.location.store_point) {
             // `self` holds the sender, so this cannot fail.

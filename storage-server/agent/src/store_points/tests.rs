@@ -438,7 +438,7 @@ struct RunningMonitor {
     threads: Arc<Threads>,
     outbox: Arc<Outbox>,
     desired: watch::Sender<projection::StorePoint>,
-    monitor: tokio::task::JoinHandle<Infallible>,
+    monitor: tokio::task::JoinHandle<!>,
 }
 
 impl RunningMonitor {

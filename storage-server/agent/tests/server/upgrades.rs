@@ -159,7 +159,7 @@ async fn version_is_confirmed_after_its_probation_period() {
 
     let begun = Instant::now();
     let heads = async {
-        for revision in 16.. {
+        for revision in 16..u64::MAX {
             feed.send(head(revision, &fleet)).await;
             sleep(HEAD_INTERVAL).await;
         }

@@ -5,7 +5,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    convert::Infallible,
     time::Duration,
 };
 
@@ -47,7 +46,7 @@ impl Mirrors {
     /// Keeps the sources and mirrors of one store point up to date. `damage_found` changes when the store has new damage.
     #[doc(hidden)]
     #[boxed]
-    pub async fn run(&self, id: StorePointId, store: &ArchiveStore, mut damage_found: watch::Receiver<()>) -> Infallible {
+    pub async fn run(&self, id: StorePointId, store: &ArchiveStore, mut damage_found: watch::Receiver<()>) -> ! {
         while let Err(error) = self.0.links.load().await {
             warn!(%error, "cannot read the links of mirrored archives, retrying");
             sleep(BACKOFF_MAX).await;

@@ -1,6 +1,6 @@
 //! Responds to the server that has the other copy.
 
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 
 use bursar_domain::{Hash, ServerId, archive::CopyId, mirror::Role};
 use bursar_protocol::{
@@ -25,7 +25,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 impl Mirrors {
     /// Serves one connection until it ends.
-    pub(crate) async fn serve(&self, peer: ServerId, channel: &mut Channel) -> Result<Infallible, End> {
+    pub(crate) async fn serve(&self, peer: ServerId, channel: &mut Channel) -> Result<!, End> {
         let mut listed: Option<(CopyId, Vec<ObjectInfo>)> = None;
         loop {
             let request = channel.receiver.any_request(REQUEST_TIMEOUT).await?;

@@ -1,6 +1,6 @@
 //! Both ends of a forwarded request: the server that the client has reached, and the home.
 
-use std::{collections::VecDeque, convert::Infallible, sync::Mutex, time::Duration};
+use std::{collections::VecDeque, sync::Mutex, time::Duration};
 
 use async_trait::async_trait;
 use bursar_domain::ServerId;
@@ -165,7 +165,7 @@ async fn next_of_client(sender: &mut Sender, body: &mut dyn Chunks) -> Result<Op
 }
 
 /// Returns if the home ends an upload before all of it is sent. Cancel safe.
-async fn early_refusal(receiver: &mut Receiver) -> Result<Infallible, ClientError> {
+async fn early_refusal(receiver: &mut Receiver) -> Result<!, ClientError> {
     loop {
         match receiver.frame_without_timeout().await? {
             Frame::Message(ArchiveResponse::Working) => {}

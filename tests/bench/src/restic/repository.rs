@@ -17,7 +17,6 @@ use tokio_rustls::{
     TlsConnector,
     rustls::{
         ClientConfig, RootCertStore,
-        crypto::ring::default_provider,
         pki_types::{CertificateDer, pem::PemObject},
     },
 };
@@ -62,7 +61,9 @@ impl Repository {
         for certificate in certificates.with_context(|| format!("cannot read {}", self.ca_file.display()))? {
             roots.add(certificate?)?;
         }
-        let config = ClientConfig::builder_with_provider(default_provider().into()).with_safe_default_protocol_versions()?;
+        #[expect(deprecated, reason = "ring is the provider of the product")]
+        let provider = tokio_rustls::rustls::crypto::ring::default_provider();
+        let config = ClientConfig::builder_with_provider(provider.into()).with_safe_default_protocol_versions()?;
         let tls = TlsConnector::from(Arc::new(config.with_root_certificates(roots).with_no_client_auth()));
         let host = self.address.parse::<SocketAddr>().with_context(|| format!("{} has no IP address", self.address))?.ip();
         let handshake = async || Ok(tls.connect(host.into(), dial(&self.address).await?).await?);

@@ -5,7 +5,6 @@
 
 use std::{
     collections::{BTreeMap, btree_map::Entry},
-    convert::Infallible,
     sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -56,7 +55,7 @@ impl AccessLog {
     }
 }
 
-pub(super) async fn run(archives: &Archives) -> Infallible {
+pub(super) async fn run(archives: &Archives) -> ! {
     let (log, mut reported_at) = (&archives.stores.access_log, BTreeMap::new());
     loop {
         if log.unreported().is_empty() {

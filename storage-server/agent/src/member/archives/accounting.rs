@@ -2,7 +2,6 @@
 
 use std::{
     collections::BTreeMap,
-    convert::Infallible,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -42,7 +41,7 @@ pub(super) async fn run(
     store: &ArchiveStore,
     round_started: &Notify,
     damage_found: &watch::Sender<()>,
-) -> Infallible {
+) -> ! {
     let accounting = Accounting { archives, id, store, sizes: Mutex::default() };
     tokio::select! {
         biased;
@@ -90,7 +89,7 @@ fn is_small_change(before: Space, now: Space) -> bool {
 }
 
 impl Accounting<'_> {
-    async fn report_changes(&self, damage_found: &watch::Sender<()>) -> Infallible {
+    async fn report_changes(&self, damage_found: &watch::Sender<()>) -> ! {
         let (reports, disk_usage) = (&self.archives.reports, &self.archives.stores.disk_usage);
         let (mut reported_space, mut period_start) = (None, Instant::now());
         loop {
@@ -120,7 +119,7 @@ impl Accounting<'_> {
     }
 
     /// Nothing else would notice before the next scrub that the directory of an idle copy is gone.
-    async fn watch_directories(&self) -> Infallible {
+    async fn watch_directories(&self) -> ! {
         loop {
             sleep(DIRECTORIES_INTERVAL).await;
             if let Err(error) = self.store.notice_missing().await {
@@ -129,7 +128,7 @@ impl Accounting<'_> {
         }
     }
 
-    async fn compare_each_round(&self, round_started: &Notify) -> Infallible {
+    async fn compare_each_round(&self, round_started: &Notify) -> ! {
         loop {
             match self.compare().await {
                 Ok(()) => round_started.notified().await,

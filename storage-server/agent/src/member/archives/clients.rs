@@ -4,7 +4,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    convert::Infallible,
     future::pending,
     mem,
     sync::{Mutex, MutexGuard, PoisonError},
@@ -131,7 +130,7 @@ impl Clients {
     }
 }
 
-pub(super) async fn run(archives: &Archives) -> Infallible {
+pub(super) async fn run(archives: &Archives) -> ! {
     let clients = &archives.stores.clients;
     // If a restore has lost a rotation, the server replaces its certificate as soon as it has connected.
     let first_device_ca = clients.device_ca(Instant::now());
@@ -155,7 +154,7 @@ pub(super) async fn run(archives: &Archives) -> Infallible {
 }
 
 /// A server without one reports that too once the cluster has archives, because it may have had one before its start.
-async fn report_own_certificate(archives: &Archives) -> Infallible {
+async fn report_own_certificate(archives: &Archives) -> ! {
     let clients = &archives.stores.clients;
     let mut certificates = clients.own_certificate.clone();
     let mut projections = archives.stores.fleet_projection.clone();
@@ -173,13 +172,13 @@ async fn report_own_certificate(archives: &Archives) -> Infallible {
             biased;
             Ok(()) = certificates.changed() => {}
             Ok(()) = projections.changed() => {}
-            else => return pending().await,
+            else => pending().await,
         }
     }
 }
 
 /// Reports what devices may have got in records that a restore of the authority has lost.
-async fn report_to_restored_ledgers(archives: &Archives, mut first_device_ca: Option<Hash>) -> Infallible {
+async fn report_to_restored_ledgers(archives: &Archives, mut first_device_ca: Option<Hash>) -> ! {
     let Stores { clients, terms, fleet_projection, .. } = &*archives.stores;
     let mut projections = fleet_projection.clone();
     let mut reported = Epoch::FIRST;
@@ -199,7 +198,7 @@ async fn report_to_restored_ledgers(archives: &Archives, mut first_device_ca: Op
             }
         }
         if projections.changed().await.is_err() {
-            return pending().await;
+            pending::<!>().await;
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The work on single copies that the tasks of the projection require. Every job can be stopped and repeated at any time.
 
-use std::{collections::BTreeMap, convert::Infallible, error::Error, fmt::Display, future::pending, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, error::Error, fmt::Display, future::pending, sync::Arc, time::Duration};
 
 use bursar_domain::{
     Epoch, Level, MoveId, Projection, StorePointId,
@@ -74,9 +74,9 @@ impl Job {
     }
 
     /// Does the work, and reports its result until the job is stopped.
-    pub(super) async fn run(self, archives: Arc<Archives>) -> Infallible {
+    pub(super) async fn run(self, archives: Arc<Archives>) -> ! {
         // Without a store, the store point was abandoned, and the leader ends the task.
-        let Some(local) = archives.stores.get(self.location().store_point) else { return pending().await };
+        let Some(local) = archives.stores.get(self.location().store_point) else { pending().await };
         // Labels and the treatment of damage depend on the level, which is unknown until the first heartbeat.
         archives.level.wait_for(Level::FIRST).await;
         let mut backoff = Backoff::new(self);
@@ -137,7 +137,7 @@ impl Job {
     }
 }
 
-pub(super) async fn repeat_report(archives: &Archives, report: Report) -> Infallible {
+pub(super) async fn repeat_report(archives: &Archives, report: Report) -> ! {
     debug!(?report, "archive job finished");
     loop {
         archives.reports.queue(report.clone());

@@ -1,6 +1,6 @@
 //! Gives the repositories on one store point their journals, once no server can return to a program that lacks them.
 
-use std::{convert::Infallible, future::pending, time::Duration};
+use std::{future::pending, time::Duration};
 
 use bursar_archives::ArchiveStore;
 use bursar_domain::{Level, StorePointId, repository::Terms};
@@ -13,7 +13,7 @@ use super::Archives;
 const RETRY_DELAY: Duration = Duration::from_secs(60);
 
 /// A repository that gets its terms later is converted with them.
-pub(super) async fn run(archives: &Archives, id: StorePointId, store: &ArchiveStore) -> Infallible {
+pub(super) async fn run(archives: &Archives, id: StorePointId, store: &ArchiveStore) -> ! {
     archives.level.wait_for(Level::SEVENTH).await;
     let files = &archives.stores.terms;
     loop {
@@ -22,7 +22,7 @@ pub(super) async fn run(archives: &Archives, id: StorePointId, store: &ArchiveSt
             is_complete &= convert(archives, store, terms).await;
         }
         if is_complete {
-            return pending().await;
+            pending::<!>().await;
         }
         sleep(RETRY_DELAY).await;
     }

@@ -1,6 +1,6 @@
 //! A set of tasks that follows a required state, with at most one task for each key.
 
-use std::{collections::BTreeMap, convert::Infallible, future::pending, panic::resume_unwind};
+use std::{collections::BTreeMap, future::pending, panic::resume_unwind};
 
 use bursar_net::TaskSet;
 use tokio::sync::oneshot;
@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 /// Dropping it ends all tasks.
 pub(super) struct KeyedTasks<K, V> {
     /// Dropping a sender stops its task. The entry stays until the task has ended.
-    running: BTreeMap<K, Option<(V, oneshot::Sender<Infallible>)>>,
+    running: BTreeMap<K, Option<(V, oneshot::Sender<!>)>>,
     tasks: TaskSet<K>,
 }
 
@@ -22,7 +22,7 @@ impl<K: Copy + Ord + Send + 'static, V: Copy + PartialEq> KeyedTasks<K, V> {
     /// Stops the tasks that are not required with the same value, and starts the required ones whose key is free.
     pub(super) fn reconcile<F>(&mut self, required: BTreeMap<K, V>, start: impl Fn(K, V) -> F)
     where
-        F: Future<Output = Infallible> + Send + 'static,
+        F: Future<Output = !> + Send + 'static,
     {
         for (key, running) in &mut self.running {
             running.take_if(|(value, _)| required.get(key) != Some(value));
@@ -34,7 +34,7 @@ impl<K: Copy + Ord + Send + 'static, V: Copy + PartialEq> KeyedTasks<K, V> {
                     tokio::select! {
                         biased;
                         _ = stopped => key,
-                        never = task => match never {},
+                        never = task => never,
                     }
                 });
                 Some((value, stop))

@@ -1,6 +1,6 @@
 //! Stores the link of a source or a mirror, and reports the receipt.
 
-use std::{convert::Infallible, future::pending, sync::Arc};
+use std::{future::pending, sync::Arc};
 
 use bursar_domain::{
     ArchiveId, Cursor,
@@ -14,10 +14,10 @@ use super::{
     jobs::{Backoff, Job, repeat_report},
 };
 
-pub(super) async fn run(archives: Arc<Archives>, id: ArchiveId, issued: Cursor) -> Infallible {
+pub(super) async fn run(archives: Arc<Archives>, id: ArchiveId, issued: Cursor) -> ! {
     let task = archives.stores.fleet().and_then(|fleet| fleet.tasks.links.get(&id).cloned());
     // Otherwise the projection has changed again, and this task is about to be stopped.
-    let Some(link) = task.filter(|link| link.issued == issued) else { return pending().await };
+    let Some(link) = task.filter(|link| link.issued == issued) else { pending().await };
     let (copy, mut backoff) = (link.own.copy, Backoff::new(Job::Audit(link.own)));
     while let Err(error) = archives.mirrors.store_link(Link::clone(&link)).await {
         backoff.wait(&archives, &error).await;

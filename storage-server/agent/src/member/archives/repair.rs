@@ -1,6 +1,6 @@
 //! Repairs the damaged archives of one store point from their own files, and from the copies that moves have left behind.
 
-use std::{collections::BTreeMap, convert::Infallible, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 use bursar_archives::{ArchiveStore, Host, Pair, repair};
 use bursar_domain::{
@@ -18,7 +18,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 /// Damage that was unrepairable is tried again after this many rounds, because an operator may have removed a file in the way.
 const ROUNDS_TO_FORGET: usize = 10;
 
-pub(super) async fn run(archives: &Archives, store: &ArchiveStore, mut damage_found: watch::Receiver<()>) -> Infallible {
+pub(super) async fn run(archives: &Archives, store: &ArchiveStore, mut damage_found: watch::Receiver<()>) -> ! {
     let mut repairer = Repairer { archives, store, rounds: 0, unrepairable: BTreeMap::new() };
     loop {
         repairer.round().await;

@@ -5,7 +5,6 @@
 
 use std::{
     collections::BTreeMap,
-    convert::Infallible,
     future::pending,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
@@ -316,7 +315,7 @@ impl Reporter {
         Self { reports, queries, search, heartbeat_answers, entropy, connection: None }
     }
 
-    pub(in crate::member) async fn run(mut self) -> Infallible {
+    pub(in crate::member) async fn run(mut self) -> ! {
         loop {
             tokio::select! {
                 biased;

@@ -1,6 +1,6 @@
 //! Runs the [`Scrub`] of one store point with the server's settings, and reports its progress.
 
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bursar_archives::{ArchiveStore, Scrub, ScrubHost, ScrubPosition};
@@ -23,7 +23,7 @@ const OVERDUE_INTERVALS: u64 = 2;
 const GRACE: Duration = Duration::from_secs(60);
 
 /// The store passes the findings to the accounting.
-pub(super) async fn run(archives: &Archives, id: StorePointId, store: &ArchiveStore, round_started: &Notify) -> Infallible {
+pub(super) async fn run(archives: &Archives, id: StorePointId, store: &ArchiveStore, round_started: &Notify) -> ! {
     let saved = archives.scrub_positions.load(id).await;
     let completed_at = saved.as_ref().map_or(Timestamp(archives.clock.now_unix_ms()), ScrubPosition::completed_at);
     let host = ScrubReporter { archives, id, round_started, completed_at: watch::Sender::new(completed_at) };
@@ -79,7 +79,7 @@ impl ScrubReporter<'_> {
     }
 
     /// The first report is always sent, because a restored ledger can lack an earlier one.
-    async fn report_overdue(&self) -> Infallible {
+    async fn report_overdue(&self) -> ! {
         self.archives.level.wait_for(Level::SEVENTH).await;
         let mut completions = self.completed_at.subscribe();
         let mut reported = None;

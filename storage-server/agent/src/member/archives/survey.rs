@@ -2,7 +2,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    convert::Infallible,
     time::Duration,
 };
 
@@ -25,7 +24,7 @@ const RECORD_INTERVAL: Duration = Duration::from_secs(600);
 /// How often it is asked about all of them, which updates the labels of renamed devices.
 const FULL_INTERVAL: Duration = Duration::from_secs(24 * 3_600);
 
-pub(super) async fn run(archives: &Archives, id: StorePointId, epoch: Epoch, store: &ArchiveStore) -> Infallible {
+pub(super) async fn run(archives: &Archives, id: StorePointId, epoch: Epoch, store: &ArchiveStore) -> ! {
     archives.level.wait_for(Level::SIXTH).await;
     loop {
         let began = Instant::now();

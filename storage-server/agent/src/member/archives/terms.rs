@@ -1,6 +1,6 @@
 //! Stores the terms of a repository, carries out what they order, and reports the receipt.
 
-use std::{collections::BTreeSet, convert::Infallible, future::pending, sync::Arc};
+use std::{collections::BTreeSet, future::pending, sync::Arc};
 
 use bursar_domain::{
     ArchiveId, Cursor, Timestamp,
@@ -18,14 +18,14 @@ use super::{
 };
 
 /// `may_delete` is whether the projection is confirmed. The task is started again when that changes.
-pub(super) async fn run(archives: Arc<Archives>, id: ArchiveId, issued: Cursor, may_delete: bool) -> Infallible {
+pub(super) async fn run(archives: Arc<Archives>, id: ArchiveId, issued: Cursor, may_delete: bool) -> ! {
     let task = archives.stores.fleet().and_then(|fleet| fleet.tasks.terms.get(&id).cloned());
     // Otherwise the projection has changed again, and this task is about to be stopped.
-    let Some(terms) = task.filter(|terms| terms.issued == issued) else { return pending().await };
+    let Some(terms) = task.filter(|terms| terms.issued == issued) else { pending().await };
     let mut backoff = Backoff::new(Job::Audit(terms.home));
     loop {
         match attempt(&archives, terms.clone(), may_delete).await {
-            Ok(receipt) => return repeat_report(&archives, Report::TermsStored(receipt)).await,
+            Ok(receipt) => repeat_report(&archives, Report::TermsStored(receipt)).await,
             Err(error) => backoff.wait(&archives, &error).await,
         }
     }

@@ -1,7 +1,6 @@
 //! The target's part of a move: copies with retries, and reports the progress.
 
 use std::{
-    convert::Infallible,
     sync::atomic::{AtomicU64, Ordering::Relaxed},
     time::Duration,
 };
@@ -30,7 +29,7 @@ pub(super) async fn run(archives: &Archives, target: &LocalStore, id: MoveId, ro
     let transfer = Transfer { archives, target, id, route, copied_bytes: AtomicU64::new(0) };
     let (label, result) = tokio::select! {
         biased;
-        never = transfer.report_progress() => match never {},
+        never = transfer.report_progress() => never,
         both = async { tokio::join!(biased; survey::label_of(archives, route.to), transfer.copy_with_retries()) } => both,
     };
     match result {
@@ -62,7 +61,7 @@ struct Transfer<'t> {
 }
 
 impl Transfer<'_> {
-    async fn report_progress(&self) -> Infallible {
+    async fn report_progress(&self) -> ! {
         let mut reported = 0;
         loop {
             sleep(PROGRESS_INTERVAL).await;

@@ -2,7 +2,7 @@
 //!
 //! A backup is reported within a second. A prune deletes for hours, so the reports of a repository that keeps changing get rarer.
 
-use std::{collections::BTreeMap, convert::Infallible, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 use bursar_archives::ArchiveStore;
 use bursar_domain::{
@@ -27,7 +27,7 @@ struct Changing {
     has_changed: bool,
 }
 
-pub(super) async fn run(archives: &Archives, store: &ArchiveStore) -> Infallible {
+pub(super) async fn run(archives: &Archives, store: &ArchiveStore) -> ! {
     let mut changing: BTreeMap<CopyId, Changing> = BTreeMap::new();
     loop {
         let next = changing.values().map(|repository| repository.next_report).min();

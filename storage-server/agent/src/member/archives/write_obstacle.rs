@@ -1,6 +1,6 @@
 //! Reports when a store point stops taking backups, and when it takes them again.
 
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 
 use bursar_archives::ArchiveStore;
 use bursar_domain::{Level, StorePointId, archive::Report, store_point::WriteObstacle};
@@ -10,7 +10,7 @@ use super::Archives;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-pub(super) async fn run(archives: &Archives, id: StorePointId, store: &ArchiveStore) -> Infallible {
+pub(super) async fn run(archives: &Archives, id: StorePointId, store: &ArchiveStore) -> ! {
     archives.level.wait_for(Level::SIXTH).await;
     let mut recorded = archives.reports.survey_record(id, None).await.ok().map(|record| record.write_obstacle);
     loop {

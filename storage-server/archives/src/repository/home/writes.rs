@@ -138,7 +138,7 @@ impl Gate {
             // This records the refusal for the alert.
             return Err(self.enter(move |gate, copy, pass| gate.admit(copy, &pass, key, size)).await.err().unwrap_or(refusal));
         }
-        let expected = Some(key.id).filter(|_| key.kind != ObjectKind::Config);
+        let expected = (key.kind != ObjectKind::Config).then_some(key.id);
         let upload = self.store().finish_streamed(upload, chunk, expected).await?;
         self.enter(move |gate, copy, pass| gate.commit_put(copy, &pass, key, begun, upload)).await
     }
