@@ -154,12 +154,13 @@ mod tests {
         let mut hasher = blake3::Hasher::new();
         for character in '\0'..=char::MAX {
             let text = character.to_string();
-            hasher.update(format!("{:?} {:?}\n", comparison_key(&text), fault_in_name(&text)).as_bytes());
+            // Not the key's `Debug` form: what that escapes changes with the compiler.
+            hasher.update(format!("{} {:?}\n", comparison_key(&text), fault_in_name(&text)).as_bytes());
             // With a combining mark, to cover composition and the order of marks.
             hasher.update(comparison_key(&format!("A\u{323}{text}\u{301}")).as_bytes());
         }
         let hash = Hash(*hasher.finalize().as_bytes()).to_string();
-        assert_eq!(hash, "894ad974d2d3fd32af1d452814fa45269192b5278508344f3934eeec0c3b7bec");
+        assert_eq!(hash, "02f5f280d99f9871ccf830b0481d8193381fa6fe77dcf1f848d3ef971daa89e6");
     }
 
     #[test]
