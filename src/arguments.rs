@@ -2,6 +2,7 @@
 
 #[doc(hidden)]
 pub mod additions;
+mod overview;
 
 use std::{
     ffi::OsString,

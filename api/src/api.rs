@@ -106,8 +106,10 @@ pub(crate) struct Shared {
     pub(crate) balance_plans: Computations,
     /// Permits for finding what devices would lose.
     pub(crate) protection_scans: Computations,
-    /// Permits for the map, the forecast and the last backups.
+    /// Permits for the map, the forecast, the report and the protection of devices.
     pub(crate) summaries: Computations,
+    /// Permits for the metrics, which must not wait for those.
+    pub(crate) scrapes: Computations,
     /// Open event streams.
     pub(crate) streams: Arc<Quota<ObjectRef>>,
     pub(crate) recent_events: RecentEvents,
@@ -164,6 +166,7 @@ impl Service {
             balance_plans: Computations::new("concurrent balance plans"),
             protection_scans: Computations::new("concurrent reads of the protection"),
             summaries: Computations::new("concurrent summaries of the fleet"),
+            scrapes: Computations::new("concurrent reads of the metrics"),
             streams: Quota::new(QuotaLimits {
                 node: api.config.streams_max,
                 caller: api.config.streams_per_caller_max,

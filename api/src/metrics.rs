@@ -1,5 +1,7 @@
 //! Metrics of the API in the Prometheus text format.
 
+mod protection;
+
 use std::{
     collections::BTreeMap,
     fmt::{Display, Write},
@@ -13,6 +15,8 @@ use bursar_domain::{
     alert::{Alert, Kind, Severity},
 };
 use bursar_raft::{NodeStatus, SyncTimes};
+
+pub(crate) use protection::write_protection;
 
 pub(crate) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
@@ -153,7 +157,7 @@ fn seconds(microseconds: u64) -> String {
     format!("{}.{:06}", microseconds / 1_000_000, microseconds % 1_000_000)
 }
 
-/// A page of samples. Names and label values are constants that need no escaping.
+/// A page of samples. Label values have no line breaks.
 #[derive(Default)]
 pub(crate) struct Page(String);
 
@@ -165,7 +169,8 @@ impl Page {
 
     /// Writes a sample of the current family.
     pub(crate) fn sample(&mut self, name: &str, labels: &[(&str, &str)], value: impl Display) {
-        let labels: Vec<_> = labels.iter().map(|(label, text)| format!("{label}=\"{text}\"")).collect();
+        let escaped = |text: &str| text.replace('\\', "\\\\").replace('"', "\\\"");
+        let labels: Vec<_> = labels.iter().map(|(label, text)| format!("{label}=\"{}\"", escaped(text))).collect();
         match labels.as_slice() {
             [] => self.line(format_args!("{name} {value}")),
             labels => self.line(format_args!("{name}{{{}}} {value}", labels.join(","))),

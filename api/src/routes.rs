@@ -16,6 +16,7 @@ mod channels;
 mod cluster;
 mod destinations;
 mod device_groups;
+mod device_protection;
 pub(crate) mod devices;
 mod drains;
 mod fleet_map;
@@ -32,6 +33,7 @@ mod outbox;
 mod protection;
 mod release_keys;
 pub(crate) mod releases;
+mod report;
 mod retention;
 mod roles;
 mod safeguards;
@@ -144,6 +146,7 @@ pub(crate) fn routes() -> OpenApiRouter<Service> {
         .into_iter()
         .chain([alert_settings::routes(), balance::routes(), capacity::routes(), mirror_settings::routes(), protection::routes()])
         .chain([fleet_map::routes(), last_backups::routes(), backup_days::routes(), activity::routes(), sign_in_policy::routes()])
+        .chain([device_protection::routes(), report::routes()])
         .chain(NOUNS.iter().map(|noun| (noun.routes)()))
         .fold(OpenApiRouter::new(), OpenApiRouter::merge)
 }

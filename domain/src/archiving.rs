@@ -2,6 +2,8 @@
 
 pub mod archive;
 pub mod archive_move;
+#[doc(hidden)]
+pub mod device_protection;
 pub mod drain;
 pub mod mirror;
 pub mod repository;

@@ -36,6 +36,8 @@ mod values;
 
 // The folders group the modules for readers. Their paths are flat: `bursar_domain::site`.
 pub use alerting::{alert, alert_settings, channel, notification};
+#[doc(hidden)]
+pub use archiving::device_protection;
 pub use archiving::{archive, archive_move, drain, mirror, repository, unknown_copy};
 pub use authority::{authority_node, cluster, join_token, operation};
 pub use history::{index, label, wording};

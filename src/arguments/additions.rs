@@ -8,7 +8,7 @@ use std::{ffi::OsString, path::PathBuf};
 use bursar_net::Address;
 use clap::{Arg, ArgAction, ArgMatches, CommandFactory, FromArgMatches, Parser, value_parser};
 
-use super::{Arguments, Authority, Command, Join, Listening, parse_name, refuse_api_options};
+use super::{Arguments, Authority, Command, Join, Listening, overview, parse_name, refuse_api_options};
 use crate::service::{FIRST_PORT, Ports, STORAGE_DIRECTORY};
 
 const RUN: &str = "run";
@@ -26,7 +26,13 @@ pub enum Invocation {
 impl Invocation {
     /// Parses a command line. Also returns the clap matches.
     pub fn parse(args: impl IntoIterator<Item = OsString>) -> Result<(Self, ArgMatches), clap::Error> {
-        let mut program = Arguments::command();
+        let args: Vec<_> = args.into_iter().collect();
+        if args.get(1).is_some_and(|first| first == overview::HELP_ALL) {
+            return Err(Arguments::command()
+                .try_get_matches_from(["bursar", "--help"])
+                .expect_err("help is reported as an error"));
+        }
+        let mut program = Arguments::command().help_template(overview::TEMPLATE);
         let matches = program.try_get_matches_from_mut(args)?;
         let nested = |group: &str, command: &str| matches.subcommand_matches(group)?.subcommand_matches(command);
         let invocation = if let Some(setup) = matches.subcommand_matches("setup") {

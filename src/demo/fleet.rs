@@ -77,6 +77,7 @@ impl Fleet {
         self.console_user = console_user::ensure(&self.folder, &client).await?;
         self.start_storage(&client).await?;
         if with_sample {
+            storage::place_nodes(&client).await?;
             self.sample = Sample::ensure(&self.folder, &client, self.verbose).await?;
         }
         Ok(credentials)

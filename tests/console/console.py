@@ -19,6 +19,18 @@ RUN_AXE = """async (runOnly) => {
 # The errors of requests to a node that is down.
 CONNECTION_ERRORS = r"net::ERR_(CONNECTION_\w+|EMPTY_RESPONSE|INCOMPLETE_CHUNKED_ENCODING|HTTP2_\w+|SOCKET_NOT_CONNECTED)"
 
+# The entries of the menu that have tabs with other names.
+TABS = {
+    "Devices": ("Groups", "Report"),
+    "Storage": ("Map", "Destinations", "Servers", "Store points", "Sites"),
+    "Archives": ("Moves", "Drains", "Unknown copies"),
+    "Activity": ("History", "Operations"),
+    "Upgrades": ("Releases",),
+    "Authority": ("Certificates", "Backups"),
+    "Access": ("Users and roles", "Sign-in", "Tokens"),
+    "Settings": ("Server", "Notifications"),
+}
+
 
 @functools.cache
 def axe_source():
@@ -80,11 +92,15 @@ class Console:
             control.click()
 
     def menu(self, label):
-        """Follows a link in the menu."""
+        """Opens a page by its entry in the menu, and its tab there."""
+        entry = next((entry for entry, tabs in TABS.items() if label in tabs), label)
         menu = self.page.locator("#menu")
         if not menu.is_visible():
             self.page.locator("#menu-button").click()
-        self.navigate(menu.get_by_role("link", name=label, exact=True))
+        self.navigate(menu.get_by_role("link", name=entry, exact=True))
+        tab = self.main.locator("#tabs a:not([aria-current])").get_by_text(label, exact=True)
+        if tab.count() > 0:
+            self.navigate(tab)
 
     def follow(self, name):
         """Follows the first link with this name in the content."""

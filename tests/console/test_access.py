@@ -45,8 +45,10 @@ def test_site_operator_sees_and_changes_only_that_site(two_sites, open_console):
     console.page.keyboard.press("Enter")
     expect(console.main.locator("#results a")).to_have_text(["Dublin archive"])
 
-    menu = console.page.locator("#menu a").all_inner_texts()
-    assert not {"Users and roles", "Devices"}.intersection(menu)
+    console.menu("Devices")
+    expect(console.heading).to_have_text("Report")
+    console.menu("Access")
+    assert "Users and roles" not in console.main.inner_text()
     for page in ("Destinations", "Sites"):
         console.menu(page)
         expect(console.main.locator(".actions > *")).to_have_count(0)

@@ -134,6 +134,8 @@ def alert_cases(fleet, receivers):
     other_port = urllib.parse.urlsplit(receivers.webhook["url"]).port
     yield Case("edit-channel?id=4", {"user": "", "oauth_token_url": "", "addresses": "", "roles": [HELP_DESK], "port": other_port})
     webhook = {"url": f"{receivers.webhook['url']}?a=1&b='2'", "secret": SECRET}
+    yield Case("set-weekly-report?id=4")
+    yield Case("set-weekly-report?id=4")
     yield Case("add-webhook-channel", {"name": TEXT, **webhook, **common})
     yield Case("edit-channel?id=5", {**receivers.webhook, "enabled": True})
     pager = {"format": "pagerduty", "routing_key": "a" * 32, "authorization": "Bearer -a'b", "proxy": "http://localhost:1"}
@@ -365,6 +367,7 @@ def repository_cases(fleet):
     earlier = time.strftime("%Y-%m-%d %H:%M", time.gmtime(time.time() - 60))
     yield Case("issue-credential?id=1", {"destination": MAIN, "access": "restore", "at": earlier, **kit}, **issued)
     yield Case("revoke-credential?id=1", {"credential": 2}, **issued)
+    yield Case("restore-device?id=1", {"destination": MAIN, "mirror": False, "at": earlier}, **issued)
     yield Case("set-archive-quota?id=1", {"quota_inherited": False, "quota_bytes": "1 GB"}, **issued)
 
     contents.delete_all_backups(fleet, device=1)

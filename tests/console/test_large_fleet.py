@@ -18,7 +18,11 @@ def load_ms(console, path):
 @pytest.mark.timeout(0)
 def test_store_points_open_quickly(large_fleet, open_console, capsys):
     console = open_console(large_fleet)
-    menu = [link.get_attribute("href").removeprefix("/console") for link in console.page.locator("#menu a").all()]
+    menu = {}
+    for entry in console.page.locator("#menu a").all_inner_texts():
+        console.menu(entry)
+        links = console.page.locator("#menu a[aria-current], #tabs a").all()
+        menu |= dict.fromkeys(link.get_attribute("href").removeprefix("/console") for link in links)
     times = {path: [load_ms(console, path) for _ in range(LOADS)] for path in [*menu, "/search?q=disk"]}
     with capsys.disabled():
         print(f"\n{'page':28} {'median':>9} {'maximum':>9}")

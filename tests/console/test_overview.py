@@ -12,7 +12,7 @@ EXCESS_HEIGHT = "document.documentElement.scrollHeight - innerHeight"
 def test_lost_disk_shows_in_each_answer_and_on_the_map(sample_fleet, open_console):
     fleet, console = sample_fleet, open_console(sample_fleet, viewport=SCREEN)
     backups, place = console.main.locator("#backups"), console.main.locator(".place.fault > p")
-    expect(backups.locator(".verdict.good")).to_have_text("All 3 devices backed up within 24 h")
+    expect(backups.locator(".verdict.good")).to_have_text("All 3 devices protected")
     expect(backups).to_contain_text("No device would lose data")
     expect(console.main.locator("#running .verdict")).to_have_text("Nothing is running")
     console.menu("Map")
@@ -23,16 +23,28 @@ def test_lost_disk_shows_in_each_answer_and_on_the_map(sample_fleet, open_consol
     expect(place.filter(has_text=home["server_name"])).to_contain_text("Degraded")
     expect(place.filter(has_text="Offline")).to_contain_text([home["store_point_name"]])
     console.menu("Overview")
-    expect(backups.locator(".verdict.bad")).to_contain_text("cannot be read now")
+    expect(backups.locator(".verdict.bad")).to_contain_text("unreachable")
     expect(console.main.locator("#health .verdict:not(.good)")).to_be_visible()
     assert console.page.evaluate(EXCESS_HEIGHT) == 0
+
+    name = fleet.get("archives/1")["device_name"]
+    console.menu("Alerts")
+    console.navigate(console.main.get_by_role("link", name="Store point is unavailable").first)
+    expect(console.main.locator("#devices tr").filter(has_text=name)).to_contain_text("Unreachable")
+    console.follow(name)
+    expect(console.main.locator("#heading .status.bad")).to_have_text("Unreachable")
+    expect(console.main.locator("#device .notice")).to_contain_text("bursar store-point show")
+    console.open_dialog("Restore")
+    expect(console.dialog.get_by_label("From the mirror")).to_be_checked()
+    console.apply()
+    expect(console.page.locator("#dialog-result")).to_contain_text("restic.env")
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("any_fleet", ["empty_cluster", "ordinary_fleet"], indirect=True)
 def test_overview_fits_on_one_screen(any_fleet, open_console):
     console = open_console(any_fleet, viewport=SCREEN)
-    expect(console.main.locator(".card h2")).to_have_text(["Health", "Backups", "Space", "Running"])
+    expect(console.main.locator(".card h2")).to_have_text(["Health", "Devices", "Space", "Running"])
     assert console.page.evaluate(EXCESS_HEIGHT) == 0
 
 

@@ -104,7 +104,7 @@ def test_offline_store_point_is_repaired_and_acknowledged(empty_cluster, open_co
     [alert] = fleet.items("alerts", filter="kind=store_point_offline")
     steps = console.main.locator("#remedy li")
     expect(steps.filter(has_text="server is online").locator(".status")).to_have_text("Passed")
-    expect(steps.filter(has_text="directory is present").locator(".status")).to_have_text("Failed")
+    expect(steps.filter(has_text="directory is present").locator(".status")).to_have_text("To do")
 
     circle = observer.row("Disk 1").locator(".status")
     expect(circle).to_have_text("Offline")

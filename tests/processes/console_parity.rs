@@ -17,6 +17,7 @@ const OPERATIONS_WITHOUT_PAGE: Exceptions = &[
     (ARCHIVE_CLIENTS, &["issue_archive_ticket"]),
     ("these are for programs and monitoring systems", &["openapi", "livez", "readyz", "metrics"]),
     (LICENSE_KEY, &["replace_license_key"]),
+    ("the console shows the protection of devices, which includes this", &["read_last_backups"]),
 ];
 
 const COMMANDS_WITHOUT_PAGE: Exceptions = &[

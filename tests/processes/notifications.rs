@@ -97,6 +97,9 @@ async fn offline_store_point_is_notified_despite_failures() {
     assert!(manual.outputs_of("bursar channel test mail").concat().contains("250 2.0.0 Stored"));
     assert_eq!((mail_server.mails("Test message").len(), receiver.requests(r#""type":"test""#).len()), (1, 1));
     test_other_settings(&manual.shell, &mail_server);
+    manual.run_section(PAGE, "Mail the weekly report");
+    let report = until("the first report arrives", async || mail_server.mails("Weekly report").pop()).await;
+    assert_eq!(report.subject, "[Bursar] Weekly report: 0 of 0 devices protected");
     manual.shell.output_of("bursar alert configure store_point_offline --delay 0");
 
     // The mail is delivered while the webhook waits for its answer.

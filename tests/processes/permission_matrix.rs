@@ -93,6 +93,8 @@ struct Objects {
     numbers: BTreeMap<&'static str, u64>,
     /// The destination to which the one in `numbers` is mirrored.
     mirror_target: u64,
+    /// The channel in `numbers` is a webhook.
+    mail_channel: u64,
     connection_string: String,
     /// The key that has signed the release.
     public_key: String,
@@ -197,7 +199,8 @@ impl Route {
 
     /// Whether the caller's role allows the request.
     fn allows(&self, caller: &Caller<'_>) -> bool {
-        let permission = self.permission.as_str();
+        // No built-in role has the group `credential`, which `device.edit` for the whole fleet implies.
+        let permission = if self.permission.starts_with("credential.") { "device.edit" } else { self.permission.as_str() };
         let (permission, required_scope) = match self.to_string().as_str() {
             // A service has no password.
             "POST session/password" => return false,
@@ -267,6 +270,7 @@ impl Route {
             "POST destinations" => json!({ "name": "new", "site": numbers["sites"] }),
             "POST notifications/test" => json!({ "channel": numbers["channels"] }),
             "POST identity-providers/test" => json!({ "provider": numbers["identity-providers"] }),
+            "PUT channels/{id}/weekly-report" => json!({ "enabled": false }),
             "PUT sign-in-policy" => json!({ "requires_second_factor": false }),
             "POST alerts/mute" => json!({ "ids": [numbers["alerts"]], "for_seconds": 60 }),
             "POST alerts/acknowledge" | "POST alerts/unmute" => json!({ "ids": [numbers["alerts"]] }),
@@ -403,8 +407,10 @@ impl Objects {
             ("upgrades", upgrade),
             ("users", create(fleet, "users", &json!({ "name": "vera" })).await),
         ]);
+        let mail = json!({ "name": "mail", "host": "mail.invalid", "from": "a@example.com", "addresses": ["b@example.com"], "enabled": false });
         let objects = Self {
             numbers,
+            mail_channel: create(fleet, "channels", &mail).await,
             mirror_target,
             connection_string: server.string.clone(),
             public_key: key.public_key,
@@ -419,6 +425,9 @@ impl Objects {
         let Some(collection) = route.collection() else { return route.path.clone() };
         if route.path.ends_with("/{kind}") {
             return format!("{collection}/store_point_offline");
+        }
+        if route.path.ends_with("/weekly-report") {
+            return format!("channels/{}/weekly-report", self.mail_channel);
         }
         let number = self.numbers.get(collection).unwrap_or_else(|| panic!("the test has no object for {route}"));
         let (_, rest) = route.path.split_once('}').expect("the name of a parameter ends");

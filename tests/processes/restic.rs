@@ -2,7 +2,7 @@
 
 use std::{fs, io::Write};
 
-use bursar_wire::repositories::Repository;
+use bursar_wire::{archives::Archive, repositories::Repository};
 
 use crate::support::{
     DemoOutput, Fleet,
@@ -144,6 +144,42 @@ async fn full_repository_can_be_restored_and_pruned() {
     laptop.assert_restores("laptop");
     laptop.restic("laptop", "forget --keep-last 1 --prune");
     laptop.restic("laptop", "backup files");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tag_and_rewrite_are_no_backups() {
+    let laptop = Laptop::with_backup().await;
+    let backed_up = laptop.until_repository("the backup is reported", |repository| repository.snapshots == 1).await;
+    let last_backup = async |what: &str, is_wanted: &dyn Fn(&Archive) -> bool| {
+        until(what, async || Some(laptop.until_in_force().await).filter(is_wanted)).await
+    };
+    let first = last_backup("the run has ended", &|archive| archive.last_backup_at.is_some()).await.last_backup_at;
+
+    let mut trash_bytes = backed_up.repository.expect("a repository").trash_bytes;
+    for command in ["tag --add reviewed", "rewrite --forget --new-host elsewhere"] {
+        laptop.restic("laptop", command);
+        let changed = laptop.until_repository("the deletion is reported", |it| it.trash_bytes > trash_bytes).await;
+        assert_eq!(changed.last_backup_at, first, "{command}");
+        trash_bytes = changed.repository.expect("a repository").trash_bytes;
+    }
+    laptop.restic("laptop", "backup --stdin </etc/hostname");
+    last_backup("the next backup counts", &|archive| archive.last_backup_at > first).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn report_and_status_name_an_exposed_device() {
+    let laptop = Laptop::with_backup().await;
+    let output = |command: &str| laptop.shell.output_of(&format!("bursar {command} 2>&1"));
+    until("the backup is reported", async || output("device list").contains("single copy").then_some(())).await;
+    assert!(output("status").contains("laptop: single copy, because its destination has no mirror"));
+    assert!(output("report").contains("1 single copy"));
+    let csv = output("report -o csv");
+    let cells: Vec<_> = csv.lines().nth(1).expect("a line for the device").split(',').collect();
+    assert_eq!([cells[1], cells[4], cells[7]], ["\"laptop\"", "single_copy", "1"], "{csv}");
+
+    assert!(output("device deactivate laptop --dry-run").contains("stay readable with 1 credential"));
+    let revoked = output("device revoke-secret laptop");
+    assert!(revoked.starts_with("revoked 1 credential of device") && revoked.contains("locked out"), "{revoked}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use bursar_domain::{Actor, Event, ObjectRef, Place, Record, State};
+use bursar_domain::{Actor, Event, ObjectRef, Place, Record, State, archive, device_protection::archives_of};
 use bursar_storage::ledger::Selection;
 use bursar_wire::{FieldError, objects, query::EventsQuery};
 
@@ -12,6 +12,8 @@ pub(super) struct EventFilter {
     /// `noun` or `noun.event`.
     kind: Option<String>,
     subject: Option<(String, u64)>,
+    /// Objects whose events also count as those of the subject.
+    parts: Vec<ObjectRef>,
     actor: Option<(String, u64)>,
     with_routine: bool,
 }
@@ -24,6 +26,7 @@ impl EventFilter {
         Ok(Self {
             kind: query.kind.as_deref().map(kind).transpose()?,
             subject: query.subject.as_deref().map(subject).transpose()?,
+            parts: Vec::new(),
             actor: query.actor.as_deref().map(actor).transpose()?,
             with_routine: true,
         })
@@ -33,14 +36,26 @@ impl EventFilter {
         Self { with_routine, ..self }
     }
 
-    /// The part of the index that has all matching events, if there is one.
-    pub(super) fn selection(&self) -> Option<Selection> {
-        match &self.subject {
-            Some((kind, number)) => {
-                Some(Selection::Of { object: ObjectRef::of_kind(kind, *number)?, with_routine: self.with_routine })
-            }
-            None => (!self.with_routine).then_some(Selection::Notable),
+    /// If the subject is a device, adds the events of its archives and mirrors, which include those of its credentials.
+    pub(super) fn with_parts(mut self, state: &State) -> Self {
+        if let Some(ObjectRef::Device(device)) = self.subject_object() {
+            self.parts =
+                archives_of(state, device).chain(archive::mirrors_of_device(state, device)).map(|row| row.id.into()).collect();
         }
+        self
+    }
+
+    fn subject_object(&self) -> Option<ObjectRef> {
+        self.subject.as_ref().and_then(|(kind, number)| ObjectRef::of_kind(kind, *number))
+    }
+
+    /// The parts of the index that have all matching events, if there are such.
+    pub(super) fn selections(&self) -> Option<Vec<Selection>> {
+        if self.subject.is_none() {
+            return (!self.with_routine).then(|| vec![Selection::Notable]);
+        }
+        let objects = self.parts.iter().copied().chain([self.subject_object()?]);
+        Some(objects.map(|object| Selection::Of { object, with_routine: self.with_routine }).collect())
     }
 
     /// Selects the records that a caller gets. Only a caller without the permission for the whole fleet needs a check for each.
@@ -53,8 +68,12 @@ impl EventFilter {
     fn matches(&self, record: &Record) -> bool {
         (self.with_routine || !record.event.is_routine())
             && self.kind.as_deref().is_none_or(|wanted| is_of_kind(record.event.kind(), wanted))
-            && self.subject.as_ref().is_none_or(|wanted| is_about(&record.event, wanted))
+            && self.subject.as_ref().is_none_or(|wanted| is_about(&record.event, wanted) || self.is_about_part(&record.event))
             && self.actor.as_ref().is_none_or(|wanted| is_by(record.actor, wanted))
+    }
+
+    fn is_about_part(&self, event: &Event) -> bool {
+        !self.parts.is_empty() && event.objects().iter().any(|object| self.parts.contains(object))
     }
 }
 

@@ -48,14 +48,15 @@ async fn list(
     caller: Caller,
     Parameters(query): Parameters<HistoryQuery>,
 ) -> Result<Response, Failure> {
-    let Found { state, records, next_until } = find(&service, caller, query, true).await?;
+    let Found { state, records, next_until } = find(&service, caller, query, Audience::Programs).await?;
     let lines = service.lines(caller, &state);
     Ok(response::json(&state, &HistoryPage { events: records.iter().map(|record| lines.of(record)).collect(), next_until }))
 }
 
 /// List events for people, newest first.
 ///
-/// Unlike `history`, this omits routine events by default, and has the values before and after each edit. It has the same limits.
+/// Unlike `history`, this omits routine events by default, and has the values before and after each edit. The events of a device
+/// include those of its archives and credentials. It has the same limits.
 #[utoipa::path(get, path = "/api/v1/timeline", tag = "events", operation_id = "list_timeline", params(TimelineQuery),
     security(("token" = ["event.read"])),
     responses(
@@ -68,7 +69,8 @@ async fn timeline(
 ) -> Result<Response, Failure> {
     let TimelineQuery { until, kind, subject, actor, routine, limit, consistency } = query;
     let query = HistoryQuery { until, kind, subject, actor, limit, consistency };
-    let Found { state, records, next_until } = find(&service, caller, query, routine == Some(true)).await?;
+    let Found { state, records, next_until } =
+        find(&service, caller, query, Audience::People { with_routine: routine == Some(true) }).await?;
     let revisions: Vec<_> = records.iter().map(|record| record.revision).collect();
     let formers = service.read_index(move |index| index.former_values(&revisions)).await?.unwrap_or_default();
     let lines = service.lines(caller, &state);
@@ -85,9 +87,15 @@ struct Found {
     next_until: Option<String>,
 }
 
-async fn find(service: &Service, caller: Caller, query: HistoryQuery, with_routine: bool) -> Result<Found, Failure> {
+#[derive(Clone, Copy)]
+enum Audience {
+    Programs,
+    People { with_routine: bool },
+}
+
+async fn find(service: &Service, caller: Caller, query: HistoryQuery, audience: Audience) -> Result<Found, Failure> {
     let HistoryQuery { until, kind, subject, actor, limit, consistency } = query;
-    let filter = EventFilter::of(&EventsQuery { kind, subject, actor, ..EventsQuery::default() })?.with_routine(with_routine);
+    let filter = EventFilter::of(&EventsQuery { kind, subject, actor, ..EventsQuery::default() })?;
     let limit = ListQuery { limit, ..ListQuery::default() }.limit().map_err(Failure::malformed_part)?;
     let mut state = service.read_current(caller, &CurrentQuery { consistency, min_revision: None }).await?;
     let until = newest_event(service, until.as_deref(), &state).await?;
@@ -96,6 +104,10 @@ async fn find(service: &Service, caller: Caller, query: HistoryQuery, with_routi
         state = service.read_latest(Some(until), caller.deadline).await?;
         caller.check(&state, service.now())?;
     }
+    let filter = match audience {
+        Audience::Programs => filter,
+        Audience::People { with_routine } => filter.with_routine(with_routine).with_parts(&state),
+    };
     let (records, next) = Search::new(service, caller, &state, &filter, until.revision, limit).run().await?;
     Ok(Found { records, next_until: next.map(|revision| Cursor { revision, ..state.cursor() }.to_string()), state })
 }

@@ -9,10 +9,7 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use crate::{
-    api::Service,
-    http::{failure::Failure, response::HandlerResult},
-};
+use crate::{api::Service, http::failure::Failure};
 
 /// Computations of one kind that a node runs at the same time. Each can occupy a core for a second.
 const CONCURRENT_MAX: usize = 2;
@@ -31,12 +28,12 @@ impl Computations {
 }
 
 impl Service {
-    pub(crate) async fn compute(
+    pub(crate) async fn compute<T: Send + 'static>(
         &self,
         kind: &Computations,
         deadline: Instant,
-        work: impl FnOnce() -> HandlerResult + Send + 'static,
-    ) -> HandlerResult {
+        work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
+    ) -> Result<T, Failure> {
         let permit = timeout_at(deadline, Arc::clone(&kind.permits).acquire_owned()).await;
         let permit = permit.map_err(|_elapsed| Failure::at_limit(CONCURRENT_MAX, kind.counted))?;
         let work = move || {

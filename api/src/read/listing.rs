@@ -35,6 +35,8 @@ pub(crate) struct Selection<R: Resource> {
     /// Whether the request has no filter.
     is_overview: bool,
     sort: Sort,
+    /// The [ranked](Field::ranked) field that comes before the name in the sort order.
+    ranking: Option<&'static Field<R>>,
     limit: usize,
     page_token: Option<String>,
     /// The filter and sort order that page tokens are valid for, as requested.
@@ -49,13 +51,14 @@ struct Sort {
 
 impl Sort {
     fn parse<R: Resource>(sort: query::Sort) -> Result<Self, Failure> {
-        let by_name = match (sort.field.as_str(), R::NAME) {
-            ("id", _) => false,
-            ("name", Some(_)) => true,
-            (_, Some(_)) => return Err(Failure::malformed_part(FieldError::new("?sort", "must be id, -id, name or -name"))),
-            (_, None) => return Err(Failure::malformed_part(FieldError::new("?sort", "must be id or -id"))),
-        };
-        Ok(Self { by_name, descending: sort.descending })
+        let ranked = R::FIELDS.iter().filter(|field| field.is_ranked()).map(|field| field.name);
+        let fields: Vec<_> = ["id"].into_iter().chain(R::NAME.map(|_| "name")).chain(ranked).collect();
+        if !fields.contains(&sort.field.as_str()) {
+            let mut orders: Vec<_> = fields.iter().flat_map(|field| [(*field).to_owned(), format!("-{field}")]).collect();
+            let last = orders.pop().unwrap_or_default();
+            return Err(Failure::malformed_part(FieldError::new("?sort", format!("must be {} or {last}", orders.join(", ")))));
+        }
+        Ok(Self { by_name: sort.field != "id", descending: sort.descending })
     }
 }
 
@@ -68,7 +71,7 @@ impl fmt::Display for Sort {
 /// The sort key of an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct SortKey {
-    /// Empty if the list is sorted by id.
+    /// Empty if the list is sorted by id. With a ranking, it begins with the rank.
     name: String,
     id: u64,
 }
@@ -78,6 +81,7 @@ impl<R: Resource> Selection<R> {
         let is_overview = query.filter.is_none();
         query.filter = query.filter.take().or(R::DEFAULT_FILTER.map(str::to_owned));
         let sort = query.sort().map(Sort::parse::<R>).transpose()?.unwrap_or_default();
+        let ranking = query.sort().and_then(|sort| R::FIELDS.iter().find(|field| field.is_ranked() && field.name == sort.field));
         let (subset, filter) = match query.filter.as_deref() {
             Some(text) if R::OMITTED.is_some_and(|flag| text.starts_with(flag)) => {
                 text.split_once(',').map_or((Some(text.to_owned()), None), |(subset, rest)| (Some(subset.to_owned()), Some(rest)))
@@ -87,47 +91,63 @@ impl<R: Resource> Selection<R> {
         let parse = |text: Option<&str>| text.map(parse_condition::<R>).transpose().map_err(Failure::malformed_part);
         let (subset, filter) = (parse(subset.as_deref())?, parse(filter)?);
         let limit = query.limit().map_err(Failure::malformed_part)?;
-        let binding = format!("{sort} {}", query.filter.unwrap_or_default());
-        Ok(Self { filter, subset, is_overview, sort, limit, page_token: query.page_token, binding })
+        let binding = format!("{}{sort} {}", ranking.map_or("", |field| field.name), query.filter.unwrap_or_default());
+        Ok(Self { filter, subset, is_overview, sort, ranking, limit, page_token: query.page_token, binding })
     }
 
     /// The index of the names in `view`, if the list is filtered or sorted by name. A past version is scanned instead: it can
     /// differ from the current one in every row, so requests for both would rebuild the index in turns.
     pub(crate) async fn index(&self, indexes: &NameIndexes, view: &View) -> Option<NameIndex> {
         let name = R::NAME?;
-        if view.is_past() || (!self.sort.by_name && self.name_filter().is_none()) {
+        if view.is_past() || self.ranking.is_some() || (!self.sort.by_name && self.name_filter().is_none()) {
             return None;
         }
         Some(indexes.of(R::table(view), name).await)
     }
 
+    pub(crate) fn uses_ranks(&self) -> bool {
+        self.ranking.is_some() || self.filter.as_ref().is_some_and(|(field, _)| field.is_ranked())
+    }
+
     /// The requested page of the visible objects, each converted by `show`. `index` must be that of `view`.
     pub(crate) fn page<S>(&self, view: &View, index: Option<&NameIndex>, show: impl Fn(&R) -> S) -> Result<Page<S>, Failure> {
-        let after = self.page_token.as_deref().map(|token| self.parse_token(token, view)).transpose()?;
         let visible = view.visible();
-        let candidates = match index {
-            Some(index) => self.indexed(R::table(view), index, after.as_ref()),
-            None => self.ordered(R::table(view), after.clone()),
+        self.page_of(view, index, |row| visible.includes::<R>(row), show)
+    }
+
+    /// Like [`page`](Self::page), with another rule for what is visible.
+    pub(crate) fn page_of<S>(
+        &self,
+        view: &View,
+        index: Option<&NameIndex>,
+        is_visible: impl Fn(&R) -> bool,
+        show: impl Fn(&R) -> S,
+    ) -> Result<Page<S>, Failure> {
+        let after = self.page_token.as_deref().map(|token| self.parse_token(token, view)).transpose()?;
+        let is_listed = |row: &&Arc<R>| self.matches(view, row) && is_visible(row);
+        let mut matching: Box<dyn Iterator<Item = &Arc<R>>> = match index {
+            Some(index) => Box::new(self.indexed(R::table(view), index, after.as_ref()).filter(is_listed)),
+            None if self.sort.by_name => self.sorted(view, R::table(view).iter().filter(is_listed), after.as_ref()),
+            None => Box::new(self.ordered_by_id(R::table(view), after.clone()).filter(is_listed)),
         };
-        let mut matching = candidates.filter(|row| self.matches(view, row) && visible.includes::<R>(row));
         let rows: Vec<_> = matching.by_ref().take(self.limit).collect();
         let has_more = matching.next().is_some();
-        let next_page_token = rows.last().filter(|_| has_more).map(|last| self.token(view.epoch(), &self.sort_key(last)));
+        let next_page_token = rows.last().filter(|_| has_more).map(|last| self.token(view.epoch(), &self.sort_key(view, last)));
         let items = rows.into_iter().map(|row| show(row)).collect();
         Ok(Page { items, next_page_token, revision: view.cursor().to_string() })
     }
 
-    fn matches(&self, state: &State, row: &R) -> bool {
+    fn matches(&self, view: &View, row: &R) -> bool {
         let includes_removed = self.filter.as_ref().is_some_and(|(field, _)| field.name == PRESENT);
-        let meets_filter = self.filter.iter().chain(&self.subset).all(|(field, filter)| filter.matches(&field.value(row, state)));
-        meets_filter && (includes_removed || row.is_current()) && (!self.is_overview || row.is_in_overview(state))
+        let meets_filter = self.filter.iter().chain(&self.subset).all(|(field, filter)| filter.matches(&field.value(row, view)));
+        meets_filter && (includes_removed || row.is_current()) && (!self.is_overview || row.is_in_overview(view))
     }
 
     fn name_filter(&self) -> Option<&Filter> {
         self.filter.as_ref().filter(|(field, _)| field.name == "name").map(|(_, filter)| filter)
     }
 
-    /// Like [`Selection::ordered`], but without the rows that a filter by name excludes.
+    /// The rows in the order of the list, without those that a filter by name excludes.
     fn indexed<'t>(
         &'t self,
         table: &'t Table<R>,
@@ -138,10 +158,7 @@ impl<R: Resource> Selection<R> {
         Box::new(index.search(self.name_filter(), self.sort, after).filter_map(move |id| table.get(R::Id::from(id))))
     }
 
-    fn ordered<'t>(&self, table: &'t Table<R>, after: Option<SortKey>) -> Box<dyn Iterator<Item = &'t Arc<R>> + 't> {
-        if self.sort.by_name {
-            return self.ordered_by_name(table, after);
-        }
+    fn ordered_by_id<'t>(&self, table: &'t Table<R>, after: Option<SortKey>) -> Box<dyn Iterator<Item = &'t Arc<R>> + 't> {
         match (self.sort.descending, after) {
             (false, None) => Box::new(table.iter()),
             (false, Some(sort_key)) => Box::new(table.after(R::Id::from(sort_key.id))),
@@ -150,23 +167,36 @@ impl<R: Resource> Selection<R> {
         }
     }
 
-    fn ordered_by_name<'t>(&self, table: &'t Table<R>, after: Option<SortKey>) -> Box<dyn Iterator<Item = &'t Arc<R>> + 't> {
+    /// The rows of a page, and one more.
+    fn sorted<'t>(
+        &self,
+        view: &View,
+        rows: impl Iterator<Item = &'t Arc<R>>,
+        after: Option<&SortKey>,
+    ) -> Box<dyn Iterator<Item = &'t Arc<R>> + 't> {
         let descending = self.sort.descending;
         let compare = move |one: &SortKey, other: &SortKey| {
             let ascending = (&one.name, one.id).cmp(&(&other.name, other.id));
             if descending { ascending.reverse() } else { ascending }
         };
-        let mut sort_keys: Vec<_> = table.iter().map(|row| (self.sort_key(row), row)).collect();
+        let mut sort_keys: Vec<_> = rows.map(|row| (self.sort_key(view, row), row)).collect();
         if let Some(after) = after {
-            sort_keys.retain(|(sort_key, _)| compare(sort_key, &after) == Ordering::Greater);
+            sort_keys.retain(|(sort_key, _)| compare(sort_key, after) == Ordering::Greater);
+        }
+        if sort_keys.len() > self.limit {
+            sort_keys.select_nth_unstable_by(self.limit, |(one, _), (other, _)| compare(one, other));
+            sort_keys.truncate(self.limit + 1);
         }
         sort_keys.sort_unstable_by(|(one, _), (other, _)| compare(one, other));
         Box::new(sort_keys.into_iter().map(|(_, row)| row))
     }
 
-    fn sort_key(&self, row: &R) -> SortKey {
-        let name = R::NAME.filter(|_| self.sort.by_name).map(|name| name(row).folded());
-        SortKey { name: name.unwrap_or_default(), id: number(row) }
+    fn sort_key(&self, view: &View, row: &R) -> SortKey {
+        let mut name = R::NAME.filter(|_| self.sort.by_name).map(|name| name(row).folded()).unwrap_or_default();
+        if let Some(rank) = self.ranking.and_then(|field| field.rank(row, view)) {
+            name.insert(0, char::from(u8::try_from(rank).unwrap_or(u8::MAX)));
+        }
+        SortKey { name, id: number(row) }
     }
 
     /// `<epoch>-<checksum, id and name in base64url>`.

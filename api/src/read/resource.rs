@@ -2,7 +2,10 @@
 //!
 //! Each kind implements [`Resource`] once, so that its handlers are one-liners.
 
-use std::{ops::Deref, sync::Arc};
+use std::{
+    ops::Deref,
+    sync::{Arc, OnceLock},
+};
 
 use axum::{
     extract::FromRequestParts,
@@ -10,6 +13,7 @@ use axum::{
 };
 use bursar_domain::{
     Actor, Cursor, LedgerTime, ObjectRef, Permission, ServerId, State, Timestamp,
+    device_protection::{Grader, OfflineAddresses},
     table::{Row, Table},
     text::Name,
 };
@@ -115,6 +119,8 @@ enum Source<R> {
     Row(fn(&R) -> String),
     TextInState(fn(&R, &State) -> String),
     FlagInState(fn(&R, &State) -> bool),
+    /// The position among the fixed values.
+    Rank(fn(&R, &View) -> usize),
 }
 
 #[derive(Clone, Copy)]
@@ -163,12 +169,30 @@ impl<R> Field<R> {
         Self { name, source: Source::FlagInState(value), values: Values::Fixed(&["true", "false"]) }
     }
 
-    pub(crate) fn value(&self, row: &R, state: &State) -> String {
+    /// A field with fixed values, in whose order lists can also be sorted. It may be slow: such lists take a thread of their own.
+    pub(crate) const fn ranked(name: &'static str, values: &'static [&'static str], rank: fn(&R, &View) -> usize) -> Self {
+        Self { name, source: Source::Rank(rank), values: Values::Fixed(values) }
+    }
+
+    pub(crate) const fn is_ranked(&self) -> bool {
+        matches!(self.source, Source::Rank(_))
+    }
+
+    pub(crate) fn rank(&self, row: &R, view: &View) -> Option<usize> {
+        if let Source::Rank(rank) = self.source { Some(rank(row, view)) } else { None }
+    }
+
+    pub(crate) fn value(&self, row: &R, view: &View) -> String {
         match self.source {
             Source::Row(value) => value(row),
-            Source::TextInState(value) => value(row, state),
-            Source::FlagInState(value) => value(row, state).to_string(),
+            Source::TextInState(value) => value(row, view),
+            Source::FlagInState(value) => value(row, view).to_string(),
+            Source::Rank(rank) => self.fixed_values()[rank(row, view)].to_owned(),
         }
+    }
+
+    const fn fixed_values(&self) -> &'static [&'static str] {
+        if let Values::Fixed(values) = self.values { values } else { &[] }
     }
 
     /// An example condition for error messages, or `None` if the field has no fixed values.
@@ -182,8 +206,7 @@ impl<R> Field<R> {
     /// The name of the field, and its values if they are fixed.
     #[cfg(test)]
     pub(crate) fn documented_terms(&self) -> Vec<&'static str> {
-        let values = if let Values::Fixed(values) = self.values { values } else { &[] };
-        values.iter().copied().chain([self.name]).collect()
+        self.fixed_values().iter().copied().chain([self.name]).collect()
     }
 
     /// Rejects a condition that no object can ever meet: it is a typing error, and an empty list would hide it.
@@ -209,6 +232,8 @@ pub(crate) struct View {
     visibility: Visibility,
     /// Who has made the change that the response is for.
     changed_by: Option<Actor>,
+    /// Made on first use, so that all devices of a response are graded at one time.
+    grading: OnceLock<(Timestamp, OfflineAddresses)>,
 }
 
 impl View {
@@ -218,7 +243,7 @@ impl View {
     }
 
     pub(crate) fn past(state: Arc<State>) -> Self {
-        Self { state, observer: None, visibility: Visibility::EVERYTHING, changed_by: None }
+        Self { state, observer: None, visibility: Visibility::EVERYTHING, changed_by: None, grading: OnceLock::new() }
     }
 
     pub(crate) fn limited_to(self, visibility: Visibility) -> Self {
@@ -232,6 +257,16 @@ impl View {
     /// Whether the representation of an object may have the name of another one, which can be at another site.
     pub(crate) fn may_name(&self, other: ObjectRef) -> bool {
         self.changed_by.map_or_else(|| self.visible().includes_object(other), |actor| can_see(actor, other, &self.state))
+    }
+
+    /// Whether the cause of a device's state may have the name of a server or a store point.
+    pub(crate) fn may_name_storage(&self, storage: ObjectRef) -> bool {
+        self.may_name(storage) && self.visible().has_at(Permission::StorePointRead, storage)
+    }
+
+    pub(crate) fn grader(&self) -> Grader<'_> {
+        let (now, offline) = self.grading.get_or_init(|| (self.ledger_time().ledger, OfflineAddresses::of(self)));
+        Grader { state: self, now: *now, offline }
     }
 
     pub(crate) const fn is_past(&self) -> bool {
@@ -305,7 +340,10 @@ impl ReadRequest<ListQuery> {
     }
 
     /// Responds with the requested page, with each object converted by `show`.
-    pub(crate) async fn list_as<R: Resource, S: Serialize>(self, show: impl Fn(&View, &R) -> S) -> HandlerResult {
+    pub(crate) async fn list_as<R: Resource, S: Serialize>(
+        self,
+        show: impl Fn(&View, &R) -> S + Send + 'static,
+    ) -> HandlerResult {
         if self.query.observed == Some(true) {
             let fault = FieldError::new("?observed", "is supported only by the lists of servers and store points");
             return Err(Failure::malformed_part(fault));
@@ -314,7 +352,9 @@ impl ReadRequest<ListQuery> {
         let selection = Selection::<R>::of(self.query)?;
         let view = self.service.read(self.caller, &read).await?;
         let index = selection.index(&self.service.name_indexes, &view).await;
-        Ok(response::json(&view, &selection.page(&view, index.as_ref(), |row| show(&view, row))?))
+        let is_slow = selection.uses_ranks();
+        let work = move || Ok(response::json(&view, &selection.page(&view, index.as_ref(), |row| show(&view, row))?));
+        if is_slow { self.service.compute(&self.service.summaries, self.caller.deadline, work).await } else { work() }
     }
 
     /// Responds with the requested page. On request, each object includes the leader's observations or the reason why there are

@@ -142,7 +142,7 @@ async fn acknowledge(State(service): State<Service>, mutation: Mutation<Acknowle
     let mut ids = match &selection {
         AlertSelection::Ids(ids) => ids.clone(),
         AlertSelection::Filter(filter) => {
-            unacknowledged_alerts(&*service.read_for_change(call.deadline).await?, call.actor, filter)?
+            unacknowledged_alerts(&View::current(service.read_for_change(call.deadline).await?, &service), call.actor, filter)?
         }
     };
     // Submitted even without any matching alert: it may be a retry, whose outcome the ledger knows.
@@ -186,7 +186,7 @@ async fn acknowledge(State(service): State<Service>, mutation: Mutation<Acknowle
 const NOTHING_TO_ACKNOWLEDGE: &str = "nothing_to_acknowledge";
 
 /// The open, unacknowledged alerts that match a filter and that the actor may acknowledge. An empty filter matches all.
-fn unacknowledged_alerts(state: &domain::State, actor: Actor, filter: &str) -> Result<Vec<AlertId>, Failure> {
+fn unacknowledged_alerts(state: &View, actor: Actor, filter: &str) -> Result<Vec<AlertId>, Failure> {
     let condition = (!filter.is_empty()).then(|| listing::parse_condition::<Alert>(filter)).transpose();
     let condition = condition.map_err(|fault| FieldError::new("/filter", fault.detail))?;
     let matches = |alert: &Alert| condition.as_ref().is_none_or(|(field, filter)| filter.matches(&field.value(alert, state)));

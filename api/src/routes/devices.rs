@@ -6,15 +6,19 @@ mod offers;
 
 use axum::extract::State;
 use bursar_domain::{
-    self as domain, DeviceId, Event, LedgerTime, Permission, Record,
+    self as domain, DeviceId, Event, LedgerTime, Permission, Record, Wording,
     archive::{self, Archive},
     device::Device,
+    device_protection::Grade,
+    repository,
     table::Table,
 };
 use bursar_wire::{
+    device_protection::{DeviceDetails, DeviceProtection},
     devices::{self, EditDevice},
     page::{Page, Warning},
     query::{ListQuery, ReadQuery},
+    wording::counted,
 };
 use utoipa_axum::{router::OpenApiRouter, routes};
 
@@ -30,7 +34,7 @@ pub(crate) use client::DeviceClient;
 pub(crate) use offers::incompatible_apps;
 
 impl Resource for Device {
-    type Representation = devices::Device;
+    type Representation = DeviceDetails;
 
     const COLLECTION: &'static str = "devices";
 
@@ -44,6 +48,7 @@ impl Resource for Device {
         Field::number("device_group", |device| device.group.0.to_string()),
         Field::one_of("upgrade", &["none", "offered", "upgraded", "failed"], |device| upgrade_step(device).to_owned()),
         Field::flag("deactivated", |device| device.deactivated.to_string()),
+        Field::ranked("protection", &Grade::CODES, |device, view| view.grader().grade(device).grade() as usize),
     ];
 
     const NAME: Option<NameOf<Self>> = Some(|device| &device.name);
@@ -63,7 +68,12 @@ impl Resource for Device {
     }
 
     fn show(&self, view: &View) -> Self::Representation {
-        devices::Device::of(view, self, view.ledger_time())
+        let may_name = |object| view.may_name_storage(object);
+        DeviceDetails {
+            device: devices::Device::of(view, self, view.ledger_time()),
+            group_name: view.name_of(self.group.into()).unwrap_or_default(),
+            protection: Some(DeviceProtection::of(&view.grader().grade(self), Wording::of(view).limited_to(&may_name))),
+        }
     }
 }
 
@@ -81,10 +91,12 @@ const fn upgrade_step(device: &Device) -> &'static str {
 /// List devices.
 ///
 /// Supported `filter` fields: `id`, `name`, `guid`, `platform`, `device_group` (device group ID), `upgrade` (`none`,
-/// `offered`, `upgraded` or `failed`) and `deactivated` (`true` or `false`). Supported `sort` fields: `id`, `name`.
+/// `offered`, `upgraded` or `failed`), `deactivated` (`true` or `false`) and `protection` (`damaged`, `unreachable`,
+/// `locked_out`, `never_backed_up`, `overdue`, `single_copy`, `protected` or `deactivated`). Supported `sort` fields: `id`, `name`,
+/// `protection` (in this order, then by name).
 #[utoipa::path(get, path = "/api/v1/devices", tag = "devices", operation_id = "list_devices", params(ListQuery),
     security(("token" = ["device.read"])),
-    responses((status = 200, description = "A page of devices.", body = Page<devices::Device>)))]
+    responses((status = 200, description = "A page of devices.", body = Page<DeviceDetails>)))]
 async fn list(read_request: ReadRequest<ListQuery>) -> HandlerResult {
     read_request.list::<Device>().await
 }
@@ -92,7 +104,7 @@ async fn list(read_request: ReadRequest<ListQuery>) -> HandlerResult {
 /// Get a device.
 #[utoipa::path(get, path = "/api/v1/devices/{id}", tag = "devices", operation_id = "read_device",
     params(("id" = u64, Path), ReadQuery), security(("token" = ["device.read"])),
-    responses((status = 200, description = "The device.", body = devices::Device)))]
+    responses((status = 200, description = "The device.", body = DeviceDetails)))]
 async fn read(Id(id): Id, read_request: ReadRequest<ReadQuery>) -> HandlerResult {
     read_request.object(DeviceId(id)).await
 }
@@ -100,7 +112,7 @@ async fn read(Id(id): Id, read_request: ReadRequest<ReadQuery>) -> HandlerResult
 /// Change a device.
 #[utoipa::path(patch, path = "/api/v1/devices/{id}", tag = "devices", operation_id = "edit_device", params(("id" = u64, Path)),
     request_body = EditDevice, security(("token" = ["device.edit"])),
-    responses((status = 200, description = "The updated device.", body = devices::Device)))]
+    responses((status = 200, description = "The updated device.", body = DeviceDetails)))]
 async fn edit(State(service): State<Service>, Id(id): Id, mutation: Mutation<EditDevice>) -> HandlerResult {
     service.change(mutation.call, mutation.body.command(DeviceId(id))).await
 }
@@ -117,14 +129,16 @@ async fn remove(State(service): State<Service>, Id(id): Id, Bodiless(call): Bodi
 ///
 /// They accept no more backups, and are deleted after the periods of their destination's archive policy unless the device is
 /// reactivated. Tickets that were issued earlier stay valid until they expire. A dry run gives the dates of each archive in a
-/// warning with the code `archive_deletion`.
+/// warning with the code `archive_deletion`, and has the warning `credentials_valid` if credentials for restic can still read.
 #[utoipa::path(post, path = "/api/v1/devices/{id}/deactivate", tag = "devices", operation_id = "deactivate_device",
     params(("id" = u64, Path)), security(("token" = ["device.edit"])),
-    responses((status = 200, description = "The updated device.", body = devices::Device)))]
+    responses((status = 200, description = "The updated device.", body = DeviceDetails)))]
 async fn deactivate(State(service): State<Service>, Id(id): Id, Bodiless(call): Bodiless) -> HandlerResult {
     let now = service.authority.time();
-    let preview =
-        |state: &_, records: &[Record]| records.iter().filter_map(|record| deletion_warning(state, record, now)).collect();
+    let preview = |state: &_, records: &[Record]| {
+        let deletions = records.iter().filter_map(|record| deletion_warning(state, record, now));
+        deletions.chain(credentials_warning(state, DeviceId(id))).collect()
+    };
     service.change_with_preview(call, devices::deactivate(DeviceId(id)), preview).await
 }
 
@@ -141,15 +155,35 @@ fn deletion_warning(state: &domain::State, record: &Record, now: LedgerTime) -> 
     Some(Warning { code: "archive_deletion".to_owned(), detail })
 }
 
+fn credentials_warning(state: &domain::State, device: DeviceId) -> Option<Warning> {
+    let valid: usize = copies_of(state, device).filter_map(|row| Some(row.repository.as_ref()?.credentials.len())).sum();
+    let detail = format!(
+        "Its backups stay readable with {} for restic. If the device is lost or stolen, also run `bursar device revoke-secret id:{}`.",
+        counted(valid as u64, "credential"),
+        device.0
+    );
+    (valid > 0).then(|| Warning { code: "credentials_valid".to_owned(), detail })
+}
+
+fn copies_of(state: &domain::State, device: DeviceId) -> impl Iterator<Item = &Archive> {
+    archive::of_device(state, device).chain(archive::mirrors_of_device(state, device))
+}
+
 /// Revoke the secret of a device.
 ///
 /// The device can then neither check in, nor get tickets, nor enroll again. Its credentials for restic are revoked, too. Its
-/// archives stay as they are. Tickets that were issued earlier stay valid until they expire. Requires feature level 6.
+/// archives stay as they are. Tickets that were issued earlier stay valid until they expire. The response waits up to five
+/// seconds for the storage servers, which accept the credentials while a repository is `pending`. Requires feature level 6.
 #[utoipa::path(post, path = "/api/v1/devices/{id}/revoke-secret", tag = "devices", operation_id = "revoke_device_secret",
     params(("id" = u64, Path)), security(("token" = ["device.edit"])),
-    responses((status = 200, description = "The updated device.", body = devices::Device)))]
+    responses((status = 200, description = "The updated device.", body = DeviceDetails)))]
 async fn revoke_secret(State(service): State<Service>, Id(id): Id, Bodiless(call): Bodiless) -> HandlerResult {
-    service.change(call, devices::revoke_secret(DeviceId(id))).await
+    let device = DeviceId(id);
+    let is_pending = |state: &domain::State, _| {
+        copies_of(state, device).any(|row| row.repository.as_ref().is_some_and(|it| repository::is_pending(state, row, it)))
+    };
+    let result = service.submit_or_dry_run(call.clone(), devices::revoke_secret(device)).await?;
+    service.respond(service.wait_for_server(result, &call, is_pending).await)
 }
 
 /// Replace the secret of a device: revoke it, and let the device enroll once with a new one.
@@ -157,7 +191,7 @@ async fn revoke_secret(State(service): State<Service>, Id(id): Id, Bodiless(call
 /// That enrollment needs the identity of the device and an enrollment key. Requires feature level 6.
 #[utoipa::path(post, path = "/api/v1/devices/{id}/replace-secret", tag = "devices", operation_id = "replace_device_secret",
     params(("id" = u64, Path)), security(("token" = ["device.edit"])),
-    responses((status = 200, description = "The updated device.", body = devices::Device)))]
+    responses((status = 200, description = "The updated device.", body = DeviceDetails)))]
 async fn replace_secret(State(service): State<Service>, Id(id): Id, Bodiless(call): Bodiless) -> HandlerResult {
     service.change(call, devices::replace_secret(DeviceId(id))).await
 }
@@ -165,7 +199,7 @@ async fn replace_secret(State(service): State<Service>, Id(id): Id, Bodiless(cal
 /// Reactivate a device: make its cold and expired archives active again.
 #[utoipa::path(post, path = "/api/v1/devices/{id}/reactivate", tag = "devices", operation_id = "reactivate_device",
     params(("id" = u64, Path)), security(("token" = ["device.edit"])),
-    responses((status = 200, description = "The updated device.", body = devices::Device)))]
+    responses((status = 200, description = "The updated device.", body = DeviceDetails)))]
 async fn reactivate(State(service): State<Service>, Id(id): Id, Bodiless(call): Bodiless) -> HandlerResult {
     service.change(call, devices::reactivate(DeviceId(id))).await
 }

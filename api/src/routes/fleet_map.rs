@@ -1,18 +1,21 @@
 //! The destinations with their servers and store points, in one response.
 
-use std::{cmp::Reverse, sync::Arc};
+use std::{cmp::Reverse, collections::BTreeMap, sync::Arc};
 
 use axum::extract::State;
 use bursar_domain::{
-    LedgerTime, ObjectRef,
+    LedgerTime, ObjectRef, ServerId,
     destination::{self, Destination},
     server::Server,
     store_point,
 };
 use bursar_wire::{
-    fleet_map::{DETAILED_SERVERS_MAX, FleetMap, MapDestination, MapItem, MapMirror, MapServer, MapState, STORE_POINTS_MAX},
+    fleet_map::{
+        DETAILED_SERVERS_MAX, FleetMap, FleetMapDetails, MapDestination, MapItem, MapMirror, MapServer, MapState,
+        STORE_POINTS_MAX, UnreachableMirrors,
+    },
     objects::NamedObject,
-    protection::MirrorCounts,
+    protection::{MirrorCounts, with_unreachable_mirror},
     query::CurrentQuery,
     servers::ServerObservations,
 };
@@ -40,7 +43,7 @@ pub(super) fn routes() -> OpenApiRouter<Service> {
 /// The sizes are the leader's observations of the online store points. They are included only in linearizable reads.
 #[utoipa::path(get, path = "/api/v1/fleet-map", tag = "destinations", operation_id = "read_fleet_map", params(CurrentQuery),
     security(("token" = ["storage.store_point.read"])),
-    responses((status = 200, description = "The map.", body = FleetMap)))]
+    responses((status = 200, description = "The map.", body = FleetMapDetails)))]
 async fn read(State(service): State<Service>, caller: Caller, Parameters(query): Parameters<CurrentQuery>) -> HandlerResult {
     let state = service.read_current(caller, &query).await?;
     let (observed, now) = (observations(&service, caller, &query).await?, service.authority.time());
@@ -49,7 +52,9 @@ async fn read(State(service): State<Service>, caller: Caller, Parameters(query):
         let mapper = Mapper { visible: visibility.within(&state), observed: observed.as_ref().ok(), now };
         let shown = state.destinations().iter().filter(|row| mapper.visible.includes::<Destination>(row));
         let destinations = shown.map(|row| mapper.destination(row)).collect();
-        Ok(response::json(&state, &FleetMap { destinations, observed_absent: observed.err() }))
+        let unreachable_mirrors = mapper.unreachable_mirrors();
+        let map = FleetMap { destinations, observed_absent: observed.err() };
+        Ok(response::json(&state, &FleetMapDetails { map, unreachable_mirrors }))
     };
     service.compute(&service.summaries, caller.deadline, work).await
 }
@@ -66,10 +71,16 @@ impl Mapper<'_> {
         let (state, mut sum) = (self.visible.shown, SpaceSum::default());
         let present: Vec<_> = destination::servers(state, row.id).filter(|server| server.is_present()).collect();
         let is_detailed = present.len() <= DETAILED_SERVERS_MAX;
+        let works = |server: ServerId| store_point::of_server(state, server).any(|disk| store_point::is_readable(state, disk.id));
+        let has_working_disk = present.iter().any(|server| works(server.id));
         let mut servers: Vec<_> = present.into_iter().map(|server| self.server(server, is_detailed, &mut sum)).collect();
         servers.sort_by_key(|row| row.server.id);
+        let map_state = match MapState::of_destination(&servers) {
+            MapState::Degraded if !has_working_disk => MapState::Offline,
+            other => other,
+        };
         MapDestination {
-            destination: self.item(row.id.into(), MapState::of_destination(&servers), &sum),
+            destination: self.item(row.id.into(), map_state, &sum),
             site: self.named(row.site.into()),
             mirror: row.mirroring.settings.map(|settings| MapMirror {
                 target: self.named(settings.target.into()),
@@ -77,6 +88,16 @@ impl Mapper<'_> {
             }),
             servers,
         }
+    }
+
+    fn unreachable_mirrors(&self) -> Vec<UnreachableMirrors> {
+        let mut counts: BTreeMap<u64, u64> = BTreeMap::new();
+        for archive in with_unreachable_mirror(self.visible.shown) {
+            if self.visible.includes_object(archive.destination.into()) {
+                *counts.entry(archive.destination.0).or_default() += 1;
+            }
+        }
+        counts.into_iter().map(|(destination, archives)| UnreachableMirrors { destination, archives }).collect()
     }
 
     fn server(&self, row: &Server, is_detailed: bool, of_destination: &mut SpaceSum) -> MapServer {

@@ -1,6 +1,6 @@
 //! Liveness, readiness and metrics of the node, for monitoring.
 
-use std::{net::SocketAddr, sync::Arc};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use axum::{
     Extension,
@@ -15,6 +15,7 @@ use bursar_wire::{
     servers::FleetCounters,
     status::{Readiness, ReadinessCheck},
 };
+use tokio::time::Instant;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
@@ -23,7 +24,11 @@ use crate::{
     backends::authority::{Consistency, Counters, NodeStatus, RaftRole},
     http::{failure::Failure, parameters::Parameters, response},
     metrics::{self, Page},
+    read::resource::View,
 };
+
+/// How long a request for the metrics waits for others.
+const SCRAPE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The client's address. The listener adds it to every request.
 #[derive(Clone, Copy, Debug)]
@@ -137,6 +142,12 @@ async fn metrics(
     let mut page = Page::default();
     service.metrics.write(&mut page);
     service.write_node(&mut page);
+    let view = View::current(service.authority.latest(), &service);
+    let work = move || {
+        metrics::write_protection(&mut page, &view);
+        Ok(page)
+    };
+    let page = service.compute(&service.scrapes, Instant::now() + SCRAPE_TIMEOUT, work).await?;
     Ok(([(header::CONTENT_TYPE, HeaderValue::from_static(metrics::CONTENT_TYPE))], page.into_text()).into_response())
 }
 

@@ -21,6 +21,7 @@ pub(super) fn routes() -> OpenApiRouter<Service> {
 /// Count the active devices by their last backup, and list those in the worst states.
 ///
 /// Devices without an archive count only if the caller has the permission `device.read` for the whole fleet.
+/// `read_device_protection` also considers whether a device can back up now, and whether it has a second copy.
 #[utoipa::path(get, path = "/api/v1/last-backups", tag = "archives", operation_id = "read_last_backups", params(ReadQuery),
     security(("token" = ["storage.store_point.read"])),
     responses((status = 200, description = "The last backups.", body = LastBackups)))]

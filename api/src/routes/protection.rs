@@ -10,7 +10,7 @@ use bursar_domain::{
 use bursar_wire::{
     objects::NamedObject,
     page::Warning,
-    protection::{Loss, LossTotals, Protection, ProtectionQuery, object_of},
+    protection::{Loss, LossTotals, Protection, ProtectionDetails, ProtectionQuery, object_of, with_unreachable_mirror},
     sizes,
 };
 use utoipa_axum::{router::OpenApiRouter, routes};
@@ -35,7 +35,7 @@ pub(super) fn routes() -> OpenApiRouter<Service> {
 /// if that store point, server, destination or site were lost now.
 #[utoipa::path(get, path = "/api/v1/protection", tag = "archives", operation_id = "read_protection", params(ProtectionQuery),
     security(("token" = ["storage.store_point.read"])),
-    responses((status = 200, description = "The protection.", body = Protection),
+    responses((status = 200, description = "The protection.", body = ProtectionDetails),
         (status = 404, description = "The scope does not exist.")))]
 async fn read(State(service): State<Service>, caller: Caller, Parameters(query): Parameters<ProtectionQuery>) -> HandlerResult {
     let scope = query.scope().map_err(Failure::malformed_part)?;
@@ -46,7 +46,10 @@ async fn read(State(service): State<Service>, caller: Caller, Parameters(query):
     }
     let work = move || {
         let visible = view.visible();
-        Ok(response::json(&view, &Protection::of(&view, scope, view.ledger_time(), |row| visible.includes::<Archive>(row))))
+        let protection = Protection::of(&view, scope, view.ledger_time(), |row| visible.includes::<Archive>(row));
+        let is_counted = |row: &&Archive| visible.includes::<Archive>(row) && scope.is_none_or(|it| it.contains(&view, row.home));
+        let unreachable_mirrors = with_unreachable_mirror(&view).filter(is_counted).count() as u64;
+        Ok(response::json(&view, &ProtectionDetails { protection, unreachable_mirrors }))
     };
     service.compute(&service.protection_scans, caller.deadline, work).await
 }

@@ -11,6 +11,7 @@ mod backups;
 mod capacity;
 mod changes;
 mod channel_tests;
+mod device_protection;
 mod devices;
 mod document;
 mod entity_tags;

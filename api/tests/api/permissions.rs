@@ -23,7 +23,7 @@ const OPEN: [&str; 11] = [
 ];
 
 /// The built-in role for the storage of a site.
-const SITE_OPERATOR: RoleId = RoleId(3);
+pub const SITE_OPERATOR: RoleId = RoleId(3);
 
 /// Issues a service token with a role at the first site, and returns its secret.
 pub fn token_at_first_site(world: &World, role: RoleId) -> String {

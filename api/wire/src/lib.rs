@@ -27,6 +27,8 @@ pub use alerting::{alert_settings, alerts, channels, notifications, test_message
 pub use archiving::{
     archives, backup_days, balance, drains, last_backups, mirrors, moves, protection, repositories, unknown_copies,
 };
+#[doc(hidden)]
+pub use archiving::{device_protection, report};
 pub use authority::{
     activity, backups, certificates, cluster, invitation, license, operations, retention, status, support_bundle,
 };

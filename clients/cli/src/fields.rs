@@ -7,6 +7,8 @@ pub(crate) struct Fields {
     names: &'static [&'static str],
     values: Values,
     hint: Option<&'static str>,
+    /// Whether a list can be sorted by them.
+    sorts: bool,
 }
 
 /// The values of a filter field.
@@ -27,24 +29,28 @@ impl Fields {
     pub const NAME: Self = Self::plain(&["name"]);
 
     pub const fn plain(names: &'static [&'static str]) -> Self {
-        Self { names, values: Values::Plain, hint: None }
+        Self { names, values: Values::Plain, hint: None, sorts: false }
     }
 
     pub const fn reference(names: &'static [&'static str]) -> Self {
-        Self { names, values: Values::Reference, hint: None }
+        Self { names, values: Values::Reference, hint: None, sorts: false }
     }
 
     pub const fn switch(names: &'static [&'static str]) -> Self {
-        Self { names, values: Values::Switch, hint: None }
+        Self { names, values: Values::Switch, hint: None, sorts: false }
     }
 
     pub const fn one_of(names: &'static [&'static str], values: &'static [&'static str]) -> Self {
-        Self { names, values: Values::OneOf(values), hint: None }
+        Self { names, values: Values::OneOf(values), hint: None, sorts: false }
     }
 
     /// Replaces the description of the values in the help. An empty hint omits it.
     pub const fn hint(self, hint: &'static str) -> Self {
         Self { hint: Some(hint), ..self }
+    }
+
+    pub const fn sorts(self) -> Self {
+        Self { sorts: true, ..self }
     }
 
     fn help(&self) -> String {
@@ -72,7 +78,9 @@ pub(crate) fn filter_help(fields: &[Fields]) -> String {
 /// The paragraphs of the help about `--filter` and `--sort`.
 pub(crate) fn list_help(fields: &[Fields]) -> String {
     let sort = if values_of(fields, "name").is_some() { "Sort fields: id, name" } else { "Sort field: id" };
-    format!("{}\n\n{sort}", filter_help(fields))
+    let others: String =
+        fields.iter().filter(|fields| fields.sorts).flat_map(|fields| fields.names).flat_map(|name| [", ", name]).collect();
+    format!("{}\n\n{sort}{others}", filter_help(fields))
 }
 
 /// For example `a, b or c`.

@@ -2,8 +2,11 @@
 
 use std::fmt::Write;
 
-use bursar_domain::text::{escape_control, escape_control_in_lines, is_terminal_control};
-use bursar_wire::{page::Warning, wording::counted};
+use bursar_domain::{
+    Timestamp,
+    text::{escape_control, escape_control_in_lines, is_terminal_control},
+};
+use bursar_wire::{page::Warning, times, wording::counted};
 use comfy_table::{Cell, Table, presets::NOTHING};
 use serde::Serialize;
 
@@ -58,6 +61,19 @@ pub(crate) fn fitted_table(
         shorten(&heading, &mut rows, width);
     }
     Fitted { text: table(&heading, rows), omitted }
+}
+
+/// Columns whose times people read as ages. Others can be arguments of commands.
+const AGES: [&str; 4] = ["last backup", "last seen", "last used", "since"];
+
+pub(crate) fn replace_times_by_ages(heading: &[&str], rows: &mut [Vec<String>], now: Timestamp) {
+    for row in rows {
+        for (cell, _) in row.iter_mut().zip(heading).filter(|(_, column)| AGES.contains(column)) {
+            if let Ok(time) = times::timestamp("", cell) {
+                *cell = times::relative(time, now);
+            }
+        }
+    }
 }
 
 /// Columns whose cells are used as arguments of other commands.
@@ -259,6 +275,14 @@ mod tests {
         let shown = json(&[text]);
         assert_eq!(shown, "[\n  \"a\\u009b31m \\u202eb\\n\\u007fé\"\n]");
         assert_eq!(serde_json::from_str::<Vec<String>>(&shown).unwrap(), [text]);
+    }
+
+    #[test]
+    fn only_columns_of_ages_lose_their_exact_times() {
+        let time = "1970-01-01T00:00:00.000Z";
+        let mut rows = [[time, time, "never"].map(str::to_owned).to_vec()];
+        replace_times_by_ages(&["time", "last backup", "last seen"], &mut rows, Timestamp(3 * 3_600_000));
+        assert_eq!(rows[0], [time, "3 h ago", "never"]);
     }
 
     #[test]

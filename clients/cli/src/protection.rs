@@ -3,7 +3,7 @@
 use bursar_wire::{
     archives::ArchiveAmount,
     destinations::Destination,
-    protection::{DeviceLoss, Exposure, PlaceAtRisk, Protection, ProtectionQuery},
+    protection::{DeviceLoss, Exposure, PlaceAtRisk, ProtectionDetails, ProtectionQuery},
     query::ReadQuery,
     servers::Server,
     sites::Site,
@@ -56,7 +56,7 @@ impl ProtectionCommand {
             min_revision,
             as_of,
         };
-        let protection: Protection = session.client.get("protection", &query).await?.json()?;
+        let protection: ProtectionDetails = session.client.get("protection", &query).await?.json()?;
         session.show(&protection, || text(&protection))?;
         session.show_version(&self.version)
     }
@@ -67,8 +67,8 @@ impl ProtectionCommand {
     }
 }
 
-fn text(protection: &Protection) -> String {
-    let mut summary = vec![("archives", protection.archives.to_string())];
+fn text(ProtectionDetails { protection, unreachable_mirrors }: &ProtectionDetails) -> String {
+    let mut summary = vec![("archives", protection.archives.described(*unreachable_mirrors))];
     let ArchiveAmount { archives, bytes } = protection.mirrors;
     summary.extend((archives > 0).then(|| ("mirrors stored", format!("{archives} ({})", sizes::display(bytes)))));
     let mut sections = vec![output::details(summary)];

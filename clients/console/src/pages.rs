@@ -10,6 +10,7 @@ mod certificates;
 mod channels;
 mod destinations;
 mod device_groups;
+mod device_protection;
 mod devices;
 mod drains;
 mod forecast;
@@ -26,6 +27,7 @@ mod overview;
 mod protection;
 mod release_keys;
 mod releases;
+mod report;
 mod repositories;
 mod roles;
 mod search;
@@ -66,6 +68,7 @@ pub(crate) const AREAS: &[Area] = &[
     overview::AREA,
     release_keys::AREA,
     releases::AREA,
+    report::AREA,
     repositories::AREA,
     roles::AREA,
     search::AREA,

@@ -3,6 +3,7 @@
 mod endpoint;
 mod integration;
 mod recipients;
+mod weekly_report;
 
 use std::{collections::BTreeMap, fmt};
 
@@ -10,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     access::{Place, Required},
-    actor::Actor,
+    actor::{Actor, Duty},
     alert::{self, AlertStatus, Extent, Impact, Reason},
     decision::{Outcome, Reply},
     draft::Draft,
@@ -32,6 +33,8 @@ pub use endpoint::{Endpoint, Medium, SealedSecret, SealedUrl, Security, Url};
 pub(crate) use endpoint::{ca_certificate, limited};
 pub use integration::{DEFAULT_OAUTH_SCOPE, Format, Integration, IntegrationChange, OAuthClient};
 pub use recipients::{RECIPIENTS_MAX, Recipients};
+#[doc(hidden)]
+pub use weekly_report::WeeklyReport;
 
 /// The maximum number of channels.
 pub const CHANNELS_MAX: u32 = 20;
@@ -71,6 +74,9 @@ pub struct Channel {
     pub deferred: BTreeMap<Email, Failure>,
     /// The last message about each alert that can still need another one.
     pub notified: BTreeMap<AlertId, Notified>,
+    /// Set if the channel mails a report each week. From feature level 7 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub weekly_report: Option<WeeklyReport>,
     /// The time and actor of the creation.
     pub created: Stamp,
     /// The time and actor of the last edit. Messages and attempts do not count.
@@ -106,8 +112,9 @@ pub struct Notified {
 
 impl Channel {
     pub fn is_failing(&self) -> bool {
+        let of_report = self.weekly_report.as_ref().and_then(|report| report.failure.as_ref());
         self.failure.as_ref().is_some_and(|failure| failure.attempts >= FAILURES_ALERTED || failure.is_long)
-            || self.deferred.values().any(|deferral| deferral.attempts >= DEFERRALS_ALERTED)
+            || self.deferred.values().chain(of_report).any(|deferral| deferral.attempts >= DEFERRALS_ALERTED)
     }
 }
 
@@ -149,6 +156,19 @@ pub enum Command {
     /// Remove a channel with its messages, also the pending ones.
     Remove {
         channel: ChannelId,
+    },
+    /// The first report is due at once. From feature level 7 on, like the command below.
+    SetWeeklyReport {
+        channel: ChannelId,
+        enabled: bool,
+    },
+    /// The leader records an attempt to send the report.
+    RecordReport {
+        channel: ChannelId,
+        /// The recipients that need no further attempt.
+        reached: Vec<Email>,
+        /// Why the others do. It must contain no secret.
+        error: Option<String>,
     },
 }
 
@@ -198,6 +218,9 @@ pub enum Event {
     Created { channel: ChannelId, configuration: Box<Configuration> },
     Edited { channel: ChannelId, configuration: Box<Configuration> },
     Removed { channel: ChannelId },
+    WeeklyReportSet { channel: ChannelId, enabled: bool },
+    ReportSent { channel: ChannelId },
+    ReportFailed { channel: ChannelId, reached: Vec<Email>, error: Text },
 }
 
 impl Event {
@@ -245,6 +268,8 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
             alert::channel_changed(draft, *channel);
             Ok(Reply::removed(*channel))
         }
+        Command::SetWeeklyReport { channel, enabled } => weekly_report::set(draft, *channel, *enabled),
+        Command::RecordReport { channel, reached, error } => weekly_report::record(draft, *channel, reached, error.as_deref()),
     }
 }
 
@@ -313,6 +338,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 failure: None,
                 deferred: BTreeMap::new(),
                 notified: BTreeMap::new(),
+                weekly_report: None,
                 created: stamp,
                 changed: stamp,
             });
@@ -321,6 +347,14 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         Event::Removed { channel } => {
             state.tables.channels.remove(*channel);
             notification::channel_removed(state, *channel);
+        }
+        Event::WeeklyReportSet { channel, enabled } => state.tables.channels.change(*channel, |row| {
+            row.weekly_report = enabled.then(WeeklyReport::default);
+            row.changed = stamp;
+        }),
+        Event::ReportSent { channel } => weekly_report::change(state, *channel, |report| report.sent(stamp.at)),
+        Event::ReportFailed { channel, reached, error } => {
+            weekly_report::change(state, *channel, |report| report.failed(reached, error, stamp.at));
         }
     }
 }
@@ -338,6 +372,9 @@ fn edit(state: &mut State, id: ChannelId, configuration: &Configuration, stamp: 
         (channel.name, channel.endpoint, channel.recipients, channel.enabled) = (name, endpoint, recipients, enabled);
         (channel.heartbeat_seconds, channel.integration, channel.changed) = (heartbeat_seconds, integration, stamp);
         channel.deferred.clear();
+        if let Some(report) = &mut channel.weekly_report {
+            report.failure = None;
+        }
     });
     if has_failed {
         notification::repeat_refused(state, id);
@@ -350,13 +387,18 @@ fn edit(state: &mut State, id: ChannelId, configuration: &Configuration, stamp: 
 impl NounCommand for Command {
     fn subject(&self) -> Option<ObjectRef> {
         match self {
-            Self::Create { .. } => None,
-            Self::Edit { channel, .. } | Self::Remove { channel } => Some((*channel).into()),
+            Self::Create { .. } | Self::RecordReport { .. } => None,
+            Self::Edit { channel, .. } | Self::Remove { channel } | Self::SetWeeklyReport { channel, .. } => {
+                Some((*channel).into())
+            }
         }
     }
 
-    fn required(&self, _: &State, _: Actor) -> Required {
-        Required::permission(Permission::ClusterNotificationEdit, Place::FLEET)
+    fn required(&self, _: &State, actor: Actor) -> Required {
+        match self {
+            Self::RecordReport { .. } => Required::Actor(actor == Actor::Duty(Duty::Notification)),
+            _ => Required::permission(Permission::ClusterNotificationEdit, Place::FLEET),
+        }
     }
 
     fn level(&self) -> Level {
@@ -367,6 +409,7 @@ impl NounCommand for Command {
                 Level::SIXTH
             }
             Self::Create { .. } | Self::Edit { .. } | Self::Remove { .. } => Level::FIFTH,
+            Self::SetWeeklyReport { .. } | Self::RecordReport { .. } => Level::SEVENTH,
         }
     }
 }
@@ -376,11 +419,19 @@ impl NounEvent for Event {
         Created => "channel.created",
         Edited => "channel.edited",
         Removed => "channel.removed",
+        WeeklyReportSet => "channel.weekly_report_set",
+        ReportSent => "channel.report_sent",
+        ReportFailed => "channel.report_failed",
     }
 
     fn subject(&self) -> ObjectRef {
         match self {
-            Self::Created { channel, .. } | Self::Edited { channel, .. } | Self::Removed { channel } => (*channel).into(),
+            Self::Created { channel, .. }
+            | Self::Edited { channel, .. }
+            | Self::Removed { channel }
+            | Self::WeeklyReportSet { channel, .. }
+            | Self::ReportSent { channel }
+            | Self::ReportFailed { channel, .. } => (*channel).into(),
         }
     }
 }
@@ -391,6 +442,10 @@ impl fmt::Display for Command {
             Self::Create { values, .. } => write!(f, "create channel “{}”", values.name.as_deref().unwrap_or_default()),
             Self::Edit { channel, .. } => write!(f, "edit {channel}"),
             Self::Remove { channel } => write!(f, "remove {channel}"),
+            Self::SetWeeklyReport { channel, enabled } => {
+                write!(f, "turn the weekly report of {channel} {}", if *enabled { "on" } else { "off" })
+            }
+            Self::RecordReport { channel, .. } => write!(f, "record an attempt to send the weekly report of {channel}"),
         }
     }
 }
@@ -401,6 +456,11 @@ impl fmt::Display for Event {
             Self::Created { channel, configuration } => (channel, "created", configuration),
             Self::Edited { channel, configuration } => (channel, "edited", configuration),
             Self::Removed { channel } => return write!(f, "{channel} removed"),
+            Self::WeeklyReportSet { channel, enabled } => {
+                return write!(f, "weekly report of {channel} turned {}", if *enabled { "on" } else { "off" });
+            }
+            Self::ReportSent { channel } => return write!(f, "weekly report of {channel} sent"),
+            Self::ReportFailed { channel, error, .. } => return write!(f, "weekly report of {channel} failed: {error}"),
         };
         let disabled = if configuration.enabled { "" } else { ", disabled" };
         write!(f, "{} {verb}, {}{disabled}", wording::named(*channel, &configuration.name), configuration.endpoint)

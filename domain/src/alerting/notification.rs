@@ -30,6 +30,7 @@ use crate::{
     time::Timestamp,
 };
 
+pub(crate) use attempt::after_failed_attempt;
 pub use attempt::{AttemptDetails, AttemptResult, DEFERRAL_MS_MAX, RETRY_AFTER_MS_MAX, RecipientResult};
 pub use content::{AlertSnapshot, Content, Location, Topic};
 pub(crate) use repeat::{readdress_pending, repeat_above, repeat_refused};
@@ -41,7 +42,7 @@ pub const FINISHED_MAX: usize = 100;
 /// The longest time between two attempts, in milliseconds.
 pub const BACKOFF_MS_MAX: u64 = 60_000;
 
-const ANSWER_CHARACTERS_MAX: usize = 300;
+pub(crate) const ANSWER_CHARACTERS_MAX: usize = 300;
 
 /// One message for one channel and one set of recipients.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

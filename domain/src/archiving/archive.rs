@@ -44,7 +44,7 @@ pub use index::{
     Amount, Holdings, awaiting_link, awaiting_receipt, by_size, holdings, mirrors_of_device, of_device, on_store_point,
     past_deadline, pending_tasks, repositories, with_guid, with_mirroring, with_repository_name, with_task,
 };
-pub(crate) use index::{ArchiveIndex, of_key, possible_successors};
+pub(crate) use index::{ArchiveIndex, lost_of_device, of_key, possible_successors};
 pub use lifecycle::{ADVANCED_MAX, TASKS_MAX, can_advance};
 pub(crate) use lifecycle::{
     check_may_purge_mirrors, device_changed, epoch_started, forget, give_up, is_deletion_blocked, purge_now,

@@ -54,11 +54,13 @@ use crate::{
     time::Timestamp,
 };
 
-pub(crate) use alerts::{mass_deletion_status, overdue_status, quota_status};
+pub(crate) use alerts::{is_full, mass_deletion_status, overdue_status, quota_status};
 pub(crate) use consequences::record_consequences;
 pub use correction::Correction;
 pub use credentials::{Access, CREDENTIALS_MAX, Credential, Holder, Issuance, NewArchive};
-pub(crate) use credentials::{await_credential, await_use, continue_from, issue, revoke_after, revoke_all, revoke_credentials};
+pub(crate) use credentials::{
+    await_credential, await_use, continue_from, issue, required_to_revoke, revoke_after, revoke_all, revoke_credentials,
+};
 pub(crate) use deletion::{DeletionCause, DeletionPlan, end_of_needed_points, must_outlast_its_period, protected_until};
 pub(crate) use files::forget_cas;
 pub use files::{DeviceFiles, Presented, Use};
@@ -93,7 +95,7 @@ pub(crate) use terms::{record_lost_terms, record_receipt, refresh_terms, reissue
 pub(crate) use trash::set_restic_settings;
 pub use trash::{Batch, Rollback, Trash};
 #[doc(hidden)]
-pub use usage::JournalHead;
+pub use usage::{Doubt, JournalHead};
 pub use usage::{Reporter, Usage};
 pub(crate) use usage::{has_lost_changes, record_usage};
 
@@ -120,7 +122,7 @@ pub struct Repository {
     /// Set until the home has carried it out.
     pub rollback: Option<Rollback>,
     pub usage: Usage,
-    /// [`Usage::last_snapshot`], but never later than its report. The clock of a server can be ahead.
+    /// The arrival of the last snapshot that is a [backup](Usage::doubt), but never later than its report. The clock of a server can be ahead.
     pub last_backup_at: Option<Timestamp>,
     /// Set while the last backup is older than the device's group allows.
     pub overdue: Option<Severity>,
@@ -531,8 +533,8 @@ fn apply(repository: &mut Repository, event: &Event, now: Timestamp) {
         Event::RestorePointsReported { kept } => repository.restore_points.kept = kept.clone(),
         Event::RestorePointsDue { at } => repository.restore_points.order_end(*at),
         Event::Measured { usage, batch } => {
-            if usage.last_snapshot != repository.usage.last_snapshot {
-                repository.last_backup_at = usage.last_snapshot.map(|arrival| arrival.min(now));
+            if usage.has_other_backup_than(&repository.usage) {
+                repository.last_backup_at = usage.last_backup().map(|arrival| arrival.min(now));
             }
             if usage.gap_until != repository.usage.gap_until {
                 trash.complete_from = trash.complete_from.max(usage.gap_until.min(Some(now)));

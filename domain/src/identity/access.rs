@@ -226,9 +226,15 @@ pub fn check<'s>(
 ) -> impl Iterator<Item = CheckedGrant<'s>> {
     grants.iter().map(move |grant| {
         let role = state.roles().get(grant.role).map(|role| &**role);
-        let included_by = role.and_then(|role| role.permissions.including(permission));
+        let included_by = role.and_then(|role| including(role, grant.scope, permission));
         CheckedGrant { grant: *grant, role, included_by, is_covered: grant.scope.covers(place) }
     })
+}
+
+/// The name in a role that gives a permission, if the role is granted at this scope.
+fn including(role: &Role, scope: Scope, permission: Permission) -> Option<&str> {
+    let implying = || permission.implied_by().filter(|other| scope == Scope::Fleet || !other.is_fleet_wide());
+    role.permissions.including(permission).or_else(|| including(role, scope, implying()?))
 }
 
 /// Validates the grants in `field` of a request, on behalf of an actor who must have the granted rights. `current` are the

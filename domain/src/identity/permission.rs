@@ -2,6 +2,7 @@
 //!
 //! Permissions have dotted names that nest: `storage` includes `storage.server`, which includes `storage.server.add`. A role
 //! lists permissions or whole groups. A permission that a later release adds to a group belongs to the roles with that group.
+//! The group `credential` is the exception: see [`Permission::implied_by`].
 
 use std::{collections::BTreeSet, fmt};
 
@@ -17,6 +18,8 @@ pub const NAMES_MAX: u32 = 200;
 
 /// The group of all permissions.
 const ALL: &str = "*";
+/// `*` does not include this group. At a site or destination, it would have widened the grants from before feature level 7.
+const OUTSIDE_OF_ALL: &str = "credential";
 
 macro_rules! permissions {
     ($($permission:ident = $name:tt, $description:tt;)*) => {
@@ -32,7 +35,7 @@ macro_rules! permissions {
 
         impl Permission {
             /// All permissions, ordered by name.
-            pub const ALL: &'static [Self] = &[$(Self::$permission),*];
+            pub const ALL: &'static [Self] = &sorted_by_name([$(Self::$permission),*]);
 
             pub const fn name(self) -> &'static str {
                 match self {
@@ -72,7 +75,7 @@ permissions! {
     DestinationEdit = "destination.edit", "Change destinations";
     DestinationRead = "destination.read", "See destinations";
     DestinationRemove = "destination.remove", "Remove destinations";
-    DeviceEdit = "device.edit", "Change and remove devices";
+    DeviceEdit = "device.edit", "Change and remove devices, and manage their credentials";
     DeviceGroupEdit = "device.group.edit", "Create, change and remove device groups, and their enrollment keys";
     DeviceRead = "device.read", "See devices and device groups";
     DeviceUpgrade = "device.upgrade", "Start, pause and resume upgrades of devices";
@@ -120,6 +123,29 @@ permissions! {
     UserEdit = "user.edit", "Change users, their passwords and roles";
     UserRead = "user.read", "See users, and explain their permissions";
     UserRemove = "user.remove", "Remove users";
+    CredentialBackup = "credential.backup", "Add devices, and issue and revoke all credentials for restic";
+    CredentialRestore = "credential.restore", "Issue and revoke credentials that only restore";
+}
+
+/// New variants come last, because the numbers of the others are released.
+const fn sorted_by_name<const N: usize>(mut all: [Permission; N]) -> [Permission; N] {
+    const fn precedes(one: &[u8], other: &[u8]) -> bool {
+        match (one, other) {
+            ([first, one @ ..], [second, other @ ..]) if *first == *second => precedes(one, other),
+            ([first, ..], [second, ..]) => *first < *second,
+            (_, other) => !other.is_empty(),
+        }
+    }
+    let mut next = 1;
+    while next < N {
+        if next > 0 && precedes(all[next].name().as_bytes(), all[next - 1].name().as_bytes()) {
+            all.swap(next, next - 1);
+            next -= 1;
+        } else {
+            next += 1;
+        }
+    }
+    all
 }
 
 impl Permission {
@@ -129,7 +155,17 @@ impl Permission {
             Self::ClusterBackupConfigure | Self::ClusterBackupCreate | Self::ClusterLicenseReplace => Level::FIFTH,
             Self::ClusterCertificateRenew | Self::ClusterCertificateRotate | Self::ClusterRetentionEdit => Level::FIFTH,
             Self::ClusterNotificationEdit | Self::ArchiveMove | Self::ArchivePurge => Level::FIFTH,
+            Self::CredentialBackup | Self::CredentialRestore => Level::SEVENTH,
             _ => Level::FIRST,
+        }
+    }
+
+    /// The permission that also gives this one, wherever it has an effect.
+    pub(crate) const fn implied_by(self) -> Option<Self> {
+        match self {
+            Self::CredentialRestore => Some(Self::CredentialBackup),
+            Self::CredentialBackup => Some(Self::DeviceEdit),
+            _ => None,
         }
     }
 
@@ -195,7 +231,10 @@ impl fmt::Display for Permission {
 
 /// Whether `group` is the permission `name` or a group that contains it.
 fn contains(group: &str, name: &str) -> bool {
-    group == ALL || name.strip_prefix(group).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+    if group == ALL {
+        return !contains(OUTSIDE_OF_ALL, name);
+    }
+    name.strip_prefix(group).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
 
 /// The permissions whose name is `name` or that belong to the group `name`.
@@ -345,7 +384,8 @@ mod tests {
         assert_eq!(storage.names().collect::<Vec<_>>(), ["storage"], "an included name is dropped");
         assert!(storage.includes(Permission::StorePointDrain) && !storage.includes(Permission::SiteRead));
         assert!(!set(&["storage.server"]).includes(Permission::StorePointRead));
-        assert_eq!(set(&["*"]).permissions().count(), Permission::ALL.len());
+        assert_eq!(set(&["*", "credential"]).permissions().count(), Permission::ALL.len());
+        assert!(!set(&["*"]).without("site").includes(Permission::CredentialRestore));
     }
 
     #[test]

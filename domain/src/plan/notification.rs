@@ -7,6 +7,7 @@ use crate::{
     alert::{self, Alert, Condition, Kind, Severity},
     alert_settings::{self, Settings},
     channel::{Channel, Medium},
+    device_protection::DeviceNames,
     excerpt::Excerpt,
     level::Level,
     notification::{self, AlertSnapshot, Command, Content, Message, Notification, PENDING_MAX, Status, Topic},
@@ -42,6 +43,12 @@ pub fn sendable(state: &State, now: Timestamp) -> impl Iterator<Item = (&Arc<Cha
             |message: &Notification| message.recipients.is_empty() || message.due_recipients(channel, now).next().is_some();
         Some((channel, notification::pending(state, channel.id).find(|message| is_due(message))?))
     })
+}
+
+/// The channels whose weekly report is to be sent now.
+#[doc(hidden)]
+pub fn due_reports(state: &State, now: Timestamp) -> impl Iterator<Item = &Arc<Channel>> {
+    active_channels(state).filter(move |channel| channel.weekly_report.as_ref().is_some_and(|report| report.is_due(now)))
 }
 
 /// The messages that [`Command::Enqueue`] adds.
@@ -194,6 +201,7 @@ fn message(state: &State, channel: &Channel, batch: Batch<'_>, covered: &[&Alert
     let Batch { topic, recipients, cause, others } = batch;
     let unmet_conditions =
         if state.level() >= Level::SEVENTH { cause.kind.unmet_conditions(state, cause.subject) } else { Vec::new() };
+    let names_devices = state.level() >= Level::SEVENTH && topic != Topic::Resolved;
     let content = Content {
         topic,
         cause: AlertSnapshot::of(state, cause),
@@ -202,6 +210,7 @@ fn message(state: &State, channel: &Channel, batch: Batch<'_>, covered: &[&Alert
         others: snapshots(state, &others),
         base_url: alert_settings::general(state).base_url,
         unmet_conditions,
+        affected_devices: if names_devices { DeviceNames::affected_by(state, cause) } else { None },
     };
     let alerts = iter::once(cause).chain(others).map(|alert| alert.id).collect();
     Message { channel: channel.id, recipients, content, alerts }

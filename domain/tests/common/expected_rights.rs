@@ -1,8 +1,8 @@
 //! The rights of users and services as documented, written independently of the domain's code.
 
 use bursar_domain::{
-    Actor, Command, DestinationId, Grant, ObjectRef, Scope, SiteId, State, alert, archive, archive_move, authority_node, cluster,
-    destination, device, device_group,
+    Actor, Command, DestinationId, Grant, Level, ObjectRef, Scope, SiteId, State, alert, archive, archive_move, authority_node,
+    channel, cluster, destination, device, device_group,
     drain::{self, Storage},
     identity_provider, join_token, mirror,
     operation::{self, Task},
@@ -128,17 +128,22 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
             let places = mirrors.map(|row| of_destination(state, row.destination));
             ("storage.archive.purge", at((*archive).into()).into_iter().chain(places).collect())
         }
-        Command::Archive(archive::Command::IssueCredential(_)) if !has(state, client, "device.edit", FLEET) => {
-            ("device.edit", vec![FLEET])
-        }
         Command::Archive(archive::Command::IssueCredential(issuance)) => {
-            let permissions = vec!["cpd.restore", "storage.store_point.read"];
-            return Some(Required::AllOf(permissions, of_destination(state, issuance.destination)));
+            let place = of_destination(state, issuance.destination);
+            let can_add = issuance.access.can_add() || matches!(issuance.holder, repository::Holder::NewDevice { .. });
+            let manage = right_to_manage_credentials(state, client, can_add, place);
+            return Some(Required::Each(vec![manage, ("cpd.restore", place), ("storage.store_point.read", place)]));
         }
         Command::Archive(archive::Command::Repository { archive, command }) => match command {
-            repository::Command::RevokeCredential { .. }
-            | repository::Command::SetQuota { .. }
-            | repository::Command::ResumeCredentials => ("device.edit", vec![FLEET]),
+            repository::Command::RevokeCredential { credential } => {
+                let mut known = repository::find(state, *archive).into_iter().flat_map(|(_, repository)| {
+                    repository.credentials.iter().chain(repository.set_aside.iter().map(|kept| &kept.credential))
+                });
+                let can_add = known.any(|known| known.id == *credential && known.access.can_add());
+                let right = right_to_manage_credentials(state, client, can_add, place_of(state, (*archive).into()));
+                return Some(Required::Each(vec![right]));
+            }
+            repository::Command::SetQuota { .. } | repository::Command::ResumeCredentials => ("device.edit", vec![FLEET]),
             _ => ("storage.archive.purge", at((*archive).into())),
         },
         Command::Move(archive_move::Command::Create { archive, .. }) => ("storage.archive.move", at((*archive).into())),
@@ -260,6 +265,7 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
             | device::Command::Remove { .. }
             | device::Command::RevokeSecret { .. },
         ) => ("device.edit", vec![FLEET]),
+        Command::Channel(channel::Command::RecordReport { .. }) => return None,
         Command::Channel(_) | Command::AlertSettings(_) => ("cluster.notification.edit", vec![FLEET]),
         Command::Destination(destination::Command::EndTrashLock { .. }) | Command::Device(_) | Command::Notification(_) => {
             return None;
@@ -269,6 +275,16 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
         }
     };
     Some(Required::Permission(permission, places))
+}
+
+/// One of the rights that allow it: one that the client has, if there is one.
+fn right_to_manage_credentials(state: &State, client: Actor, can_add: bool, place: Place) -> (&'static str, Place) {
+    let mut rights = Vec::new();
+    if state.level() >= Level::SEVENTH {
+        rights.push(("credential.backup", place));
+        rights.extend((!can_add).then_some(("credential.restore", place)));
+    }
+    rights.into_iter().find(|(permission, place)| has(state, client, permission, *place)).unwrap_or(("device.edit", FLEET))
 }
 
 /// An adoption that creates a device or starts an epoch also needs a permission for the whole fleet.
@@ -345,8 +361,11 @@ fn has(state: &State, client: Actor, permission: &str, (site, destination): Plac
     user.is_none_or(|user| user.enabled && !user.removed && gives(&user.grants)) && token.grants.as_deref().is_none_or(gives)
 }
 
-/// Whether `group` is the permission, one of the groups that contain it, or everything.
+/// Whether `group` is the permission, one of the groups that contain it, or everything. That leaves out the group `credential`.
 fn is_within(permission: &str, group: &str) -> bool {
+    if group == "*" {
+        return !permission.starts_with("credential.");
+    }
     let groups = permission.match_indices('.').map(|(end, _)| &permission[..end]);
-    groups.chain([permission, "*"]).any(|name| name == group)
+    groups.chain([permission]).any(|name| name == group)
 }

@@ -194,7 +194,7 @@ fn sealed() -> SealedSecret {
     SealedSecret(vec![0xfe; 40])
 }
 
-fn email() -> Email {
+pub(super) fn email() -> Email {
     Email::parse("email", "ops@example.com").expect("valid address")
 }
 
@@ -229,6 +229,7 @@ fn channel_with(endpoint: Endpoint) -> Channel {
         active_since: NOW,
         failure: Some(Failure { attempts: 3, since: NOW, answer: text("an answer"), retry_at: LATER, is_long: false }),
         notified: [(ALERT, Notified { at: NOW, occurrences: 2, impact })].into(),
+        weekly_report: None,
         created: STAMP,
         changed: STAMP,
     }
@@ -258,6 +259,7 @@ fn content(topic: Topic) -> Content {
         parents: vec![DESTINATION.into()],
         covered,
         others,
+        affected_devices: None,
         base_url: Some("https://a.example".into()),
         unmet_conditions: Vec::new(),
     }

@@ -39,6 +39,7 @@ pub(super) const USAGE: Usage = Usage {
     deletions_began: None,
     trash_snapshots: None,
     gap_until: None,
+    doubt: None,
 };
 
 pub(super) const RESTORE_POLICY: RestorePolicy = RestorePolicy { weeks: 8, months: 120 };

@@ -511,6 +511,10 @@ pub fn commands() -> Vec<Specimen> {
             Command::Channel(channel::Command::Edit { channel: CHANNEL, change: notifications::change() }),
         "channel.remove": Command::Channel(channel::Command::Remove { .. }) =>
             Command::Channel(channel::Command::Remove { channel: CHANNEL }),
+        "channel.set_weekly_report": Command::Channel(channel::Command::SetWeeklyReport { .. }) =>
+            Command::Channel(channel::Command::SetWeeklyReport { channel: CHANNEL, enabled: true }),
+        "channel.record_report": Command::Channel(channel::Command::RecordReport { .. }) =>
+            Command::Channel(channel::Command::RecordReport { channel: CHANNEL, reached: vec![notifications::email()], error: Some("later".into()) }),
         "alert_settings.configure": Command::AlertSettings(alert_settings::Command::Configure { .. }) =>
             notifications::configure(),
         "alert_settings.configure_general": Command::AlertSettings(alert_settings::Command::ConfigureGeneral { .. }) =>
@@ -1034,6 +1038,12 @@ pub fn events() -> Vec<Specimen> {
         "channel.edited": Event::Channel(channel::Event::Edited { .. }) => notifications::edited(),
         "channel.removed": Event::Channel(channel::Event::Removed { .. }) =>
             Event::Channel(channel::Event::Removed { channel: CHANNEL }),
+        "channel.weekly_report_set": Event::Channel(channel::Event::WeeklyReportSet { .. }) =>
+            Event::Channel(channel::Event::WeeklyReportSet { channel: CHANNEL, enabled: true }),
+        "channel.report_sent": Event::Channel(channel::Event::ReportSent { .. }) =>
+            Event::Channel(channel::Event::ReportSent { channel: CHANNEL }),
+        "channel.report_failed": Event::Channel(channel::Event::ReportFailed { .. }) =>
+            Event::Channel(channel::Event::ReportFailed { channel: CHANNEL, reached: vec![notifications::email()], error: text("later") }),
         "alert_settings.configured": Event::AlertSettings(alert_settings::Event::Configured { .. }) =>
             Event::AlertSettings(alert_settings::Event::Configured { id: SETTINGS, section: notifications::section() }),
         "notification.enqueued": Event::Notification(notification::Event::Enqueued { .. }) => notifications::enqueued(),

@@ -5,16 +5,19 @@ mod document;
 mod incidents;
 mod json;
 mod mail;
+mod report;
 mod text;
 
 use bursar_domain::{
     AlertId, AuthorityNodeId, State,
     channel::{Channel, Endpoint, Format, SEALED_SECRET, SealedSecret},
+    device_protection::Report,
     notification::{Content, Notification},
     text::Email,
 };
 use bursar_net::{Address, ClusterKey};
 
+use self::document::Document;
 use crate::{Mail, Message, Options, Payload, Secret, SendError, Webhook};
 
 /// Builds the messages of one channel.
@@ -72,14 +75,33 @@ impl Renderer<'_> {
         Ok(message)
     }
 
+    /// The weekly report of a mail channel.
+    #[doc(hidden)]
+    pub fn report(&self, key: &str, recipients: &[Email], report: &Report<'_>) -> Result<Message, SendError> {
+        self.compose(key, recipients, || report::document(self.state, report), None)
+    }
+
+    /// Without `content`, it is a test message.
     fn message(&self, key: &str, recipients: &[Email], content: Option<&Content>) -> Result<Message, SendError> {
+        let document = || match content {
+            Some(content) => mail::notification(self.state, content),
+            None => mail::test(self.state, self.channel),
+        };
+        self.compose(key, recipients, document, content)
+    }
+
+    /// A mail server gets `document`, and a webhook `content`.
+    fn compose(
+        &self,
+        key: &str,
+        recipients: &[Email],
+        document: impl FnOnce() -> Document,
+        content: Option<&Content>,
+    ) -> Result<Message, SendError> {
         let (payload, ca_certificate) = match &self.channel.endpoint {
             Endpoint::Mail { host, port, security, user, sealed_password, from, ca_certificate } => {
                 let password = sealed_password.as_ref().map(|sealed| self.open(sealed)).transpose()?;
-                let document = match content {
-                    Some(content) => mail::notification(self.state, content),
-                    None => mail::test(self.state, self.channel),
-                };
+                let document = document();
                 let mail = Mail {
                     host: host.clone(),
                     port: *port,

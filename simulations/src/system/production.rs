@@ -409,6 +409,7 @@ impl SystemUnderTest for Production {
             self.recover_archives(simulation).await?;
             self.wait_for_moves(simulation).await?;
             self.check_repositories(simulation).await?;
+            self.check_protection(simulation).await?;
         } else {
             self.pause_upgrade(simulation).await?;
         }

@@ -8,6 +8,7 @@ use bursar_wire::{
     client::{Answer, ClientError},
     page::Page,
     query::ListQuery,
+    report::SetWeeklyReport,
 };
 
 use super::{OperationOutcome, Worker};
@@ -47,7 +48,16 @@ impl Worker {
             let url = Some(Secret::new(WEBHOOK_URL));
             ChannelValues { url, secret: Some(Secret::new(WEBHOOK_SECRET)), ..named }
         };
-        self.send_write(async |client, change| client.post("channels", &body, change).await).await
+        let outcome = self.send_write(async |client, change| client.post("channels", &body, change).await).await;
+        if number == MAIL
+            && outcome == OperationOutcome::Done
+            && let Ok(channel) = self.channel_path(number).await
+        {
+            let (path, body) = (format!("{channel}/weekly-report"), SetWeeklyReport { enabled: true });
+            // An older feature level refuses it.
+            let _optional = self.send_write(async |client, change| client.put(&path, &body, change).await).await;
+        }
+        outcome
     }
 
     pub(super) async fn enable_channel(&mut self, number: u32, enabled: bool) -> OperationOutcome {

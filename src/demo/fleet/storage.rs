@@ -9,6 +9,7 @@ use bursar_net::{DiskFiles, Files, MasterLicenseKey, SystemClock, SystemEntropy}
 use bursar_wire::{
     Secret,
     client::{Change, Client, ClientError},
+    cluster::{EditMember, Member},
     destinations::{CreateDestination, Destination},
     mirrors::SetMirror,
     page::PAGE_ITEMS_MAX,
@@ -30,6 +31,8 @@ use crate::{
 const LICENSE_FILE: &str = "license.key";
 /// The destination of the mirrors.
 const OFFSITE: &str = "Offsite";
+/// The name of each site, and its latency in milliseconds. The third one has only an authority node.
+const SITES: [(&str, u32); 3] = [("Dublin", 2), ("Frankfurt", 12), ("Paris", 9)];
 
 /// A running storage server.
 struct Started {
@@ -168,7 +171,7 @@ async fn ensure_destination(client: &Client) -> Result<Destination, ClientError>
     if let Some(first) = list(client, "destinations", None).await?.into_iter().next() {
         return Ok(first);
     }
-    let dublin = site(client, "Dublin", 2).await?;
+    let dublin = site(client, SITES[0]).await?;
     second_site(client).await?;
     create_destination(client, "Main", dublin).await
 }
@@ -195,11 +198,24 @@ async fn create_destination(client: &Client, name: &str, site: u64) -> Result<De
 }
 
 async fn second_site(client: &Client) -> Result<u64, ClientError> {
-    site(client, "Frankfurt", 12).await
+    site(client, SITES[1]).await
+}
+
+/// Spreads the authority nodes of the sample over three sites, unless an operator has given one a site.
+pub(super) async fn place_nodes(client: &Client) -> Result<(), ClientError> {
+    let nodes: Vec<Member> = list(client, "cluster/members", None).await?;
+    if nodes.iter().any(|node| node.site.is_some()) {
+        return Ok(());
+    }
+    for (node, place) in nodes.iter().zip(SITES.into_iter().cycle()) {
+        let request = EditMember { site: Some(Some(site(client, place).await?)), name: None };
+        client.patch(&format!("cluster/members/{}", node.id), &request, Change::default()).await?;
+    }
+    Ok(())
 }
 
 /// The site with this name, which is created if it is missing.
-async fn site(client: &Client, name: &str, expected_latency_ms: u32) -> Result<u64, ClientError> {
+async fn site(client: &Client, (name, expected_latency_ms): (&str, u32)) -> Result<u64, ClientError> {
     let sites: Vec<Site> = list(client, "sites", Some(format!("name={name}"))).await?;
     if let Some(site) = sites.first() {
         return Ok(site.id);

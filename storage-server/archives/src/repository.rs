@@ -17,6 +17,7 @@ mod healing;
 mod home;
 mod quota;
 mod recent_puts;
+mod rewrites;
 mod routing;
 mod runs;
 mod snapshots;

@@ -2,6 +2,10 @@
 
 use std::sync::{Arc, Mutex};
 
+use bursar_wire::{
+    device_protection::{DeviceDetails, ProtectionState},
+    query::ListQuery,
+};
 use tokio::{
     io::copy_bidirectional,
     net::{TcpListener, TcpStream},
@@ -129,6 +133,10 @@ impl Life {
                 }
             }
         }
+        for device in &locked_out {
+            let state = self.state_of(device).await;
+            assert!(state <= ProtectionState::LockedOut, "{device} cannot back up, but is shown as {state}");
+        }
         std::thread::scope(|scope| {
             for device in DEVICES.into_iter().filter(|device| !locked_out.contains(device)) {
                 let shell = &self.laptop.shell;
@@ -140,6 +148,19 @@ impl Life {
             until(&format!("{device} is back"), async || self.back_up(device).ok()).await;
         }
         until("no device is locked out", async || self.alert().await.is_empty().then_some(())).await;
+        for device in DEVICES {
+            let works = async || (self.state_of(device).await >= ProtectionState::SingleCopy).then_some(());
+            until(&format!("{device}, which backs up, is shown so"), works).await;
+        }
+    }
+
+    async fn state_of(&self, device: &str) -> ProtectionState {
+        let query = ListQuery { filter: Some(format!("name={device}")), ..ListQuery::default() };
+        let read = async || {
+            let page = self.laptop.vault.fleet.client().page::<DeviceDetails>("devices", &query).await.ok()?;
+            Some(page.items.first()?.protection.as_ref()?.state)
+        };
+        until("the state of the device is read", read).await
     }
 
     pub(super) async fn is_listed(&self, device: &str) -> bool {

@@ -1,12 +1,18 @@
 //! The backward search of the journal for one page.
 
+use std::cmp::Reverse;
+
 use bursar_domain::{Record, Revision, State, encoding::decode};
 use bursar_storage::ledger::Selected;
 use bytes::Bytes;
 use tokio::time::{Instant, timeout_at};
 
 use crate::{
-    api::Service, auth::authentication::Caller, backends::authority::JournalError, events::EventFilter, http::failure::Failure,
+    api::Service,
+    auth::authentication::Caller,
+    backends::authority::{JournalError, JournalIndex},
+    events::EventFilter,
+    http::failure::Failure,
 };
 
 /// The records in the first chunk. Most pages need few, so chunks start small and grow.
@@ -94,10 +100,12 @@ impl<'s> Search<'s> {
 
     /// The records up to `next` that may match. `None` if the index cannot tell.
     async fn read_selected(&mut self) -> Result<Option<Selected>, JournalError> {
-        let Some(selection) = self.filter.selection() else { return Ok(None) };
+        let Some(selections) = self.filter.selections() else { return Ok(None) };
         let (next, count) = (self.next, self.chunk_records.min(self.records_left) as usize);
-        let selected =
-            self.service.read_index(move |index| index.select(selection, next, count, CHUNK_BYTES_MAX)).await?.flatten();
+        let select =
+            move |index: JournalIndex| selections.iter().map(|it| index.select(*it, next, count, CHUNK_BYTES_MAX)).collect();
+        let parts: Option<Vec<Selected>> = self.service.read_index(select).await?.flatten();
+        let selected = parts.map(|parts| merged(parts, count));
         if selected.is_some() {
             self.chunk_records = (self.chunk_records * 2).min(CHUNK_RECORDS_MAX);
         }
@@ -143,6 +151,20 @@ impl<'s> Search<'s> {
         }
         Ok(true)
     }
+}
+
+/// The newest records of all parts, as far back as each part is known.
+fn merged(parts: Vec<Selected>, count: usize) -> Selected {
+    let oldest_known =
+        parts.iter().filter(|part| !part.is_complete).filter_map(|part| part.records.last()).map(|it| it.revision).max();
+    let is_complete = parts.iter().all(|part| part.is_complete);
+    let mut records: Vec<_> =
+        parts.into_iter().flat_map(|part| part.records).filter(|it| Some(it.revision) >= oldest_known).collect();
+    records.sort_by_key(|record| Reverse(record.revision));
+    records.dedup_by_key(|record| record.revision);
+    let is_complete = is_complete && records.len() <= count;
+    records.truncate(count);
+    Selected { records, is_complete }
 }
 
 const fn previous(revision: Revision) -> Revision {

@@ -39,7 +39,7 @@ pub(super) fn routes() -> OpenApiRouter<Service> {
 /// The response contains the secret, so a retry fails with `already_issued`. It waits up to five seconds for the storage server.
 /// If that takes longer, the repository is still `pending`. Requires feature level 6.
 #[utoipa::path(post, path = "/api/v1/devices", tag = "devices", operation_id = "add_device", request_body = AddDevice,
-    security(("token" = ["device.edit"])),
+    security(("token" = ["credential.backup"])),
     responses((status = 201, description = "The credential with its secret, and the archive.", body = IssuedCredential),
         (status = 403, description = "The caller lacks the permission, `cpd.restore` or `storage.store_point.read`.")))]
 async fn add_device(State(service): State<Service>, mutation: Mutation<AddDevice>) -> HandlerResult {
@@ -53,9 +53,9 @@ async fn add_device(State(service): State<Service>, mutation: Mutation<AddDevice
 /// Issue a credential for the restic repository of a device.
 ///
 /// If the device has no archive in the destination, one is placed first. A credential that only restores can also be for a
-/// mirror. The response is like that of `add_device`.
+/// mirror. Any other one requires `credential.backup`. The response is like that of `add_device`.
 #[utoipa::path(post, path = "/api/v1/devices/{id}/credentials", tag = "devices", operation_id = "issue_credential",
-    params(("id" = u64, Path)), request_body = RequestCredential, security(("token" = ["device.edit"])),
+    params(("id" = u64, Path)), request_body = RequestCredential, security(("token" = ["credential.restore"])),
     responses((status = 201, description = "The credential with its secret, and the archive.", body = IssuedCredential),
         (status = 403, description = "The caller lacks the permission, `cpd.restore` or `storage.store_point.read`.")))]
 async fn issue(State(service): State<Service>, Id(id): Id, mutation: Mutation<RequestCredential>) -> HandlerResult {

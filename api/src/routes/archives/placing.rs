@@ -88,7 +88,7 @@ impl Service {
     }
 
     /// Waits a moment while a storage server has yet to carry out the change of an archive. The result gets the state after that.
-    pub(super) async fn wait_for_server(
+    pub(crate) async fn wait_for_server(
         &self,
         result: MutationResult,
         call: &Call,

@@ -75,11 +75,11 @@ async fn resume_credentials(
 
 /// Revoke a credential of a repository.
 ///
-/// Its server accepts the credential while the repository is `pending`.
+/// Its server accepts the credential while the repository is `pending`. One that can back up requires `credential.backup`.
 #[utoipa::path(delete, path = "/api/v1/archives/{id}/credentials/{credential}", tag = "archives", operation_id = "revoke_credential",
     params(("id" = String, Path, description = "The ID or the GUID of the archive."),
         ("credential" = u32, Path, description = "The ID of the credential.")),
-    security(("token" = ["device.edit"])),
+    security(("token" = ["credential.restore"])),
     responses((status = 200, description = "The updated archive.", body = Archive)))]
 async fn revoke_credential(
     State(service): State<Service>,

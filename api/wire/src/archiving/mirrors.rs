@@ -82,12 +82,15 @@ impl From<Phase> for MirrorState {
     }
 }
 
+const UNREACHABLE: &str = "the store point of the mirror is unreachable";
+
 impl ArchiveMirror {
     /// `None` if the archive is not mirrored.
     pub fn of(state: &State, source: &Archive, now: LedgerTime) -> Option<Self> {
         let health = mirror::health(state, source)?;
         let row = health.mirror;
         let destination = row.map(|row| row.destination).or_else(|| Some(Settings::of(state, source.destination)?.target))?;
+        let is_unreachable = row.is_some_and(|row| !bursar_domain::store_point::is_readable(state, row.home.store_point));
         Some(Self {
             state: health.phase.into(),
             lag_seconds: health.lag_ms(now.ledger) / 1_000,
@@ -97,8 +100,14 @@ impl ArchiveMirror {
             destination_name: state.name_of(destination.into()),
             home: row.map(|row| ArchiveLocation::of(state, row.home)),
             damage: row.and_then(|row| row.damage.as_ref()).map(ArchiveDamage::from),
-            error: row.and_then(copy_error).map(str::to_owned),
+            error: if is_unreachable { Some(UNREACHABLE) } else { row.and_then(copy_error) }.map(str::to_owned),
         })
+    }
+
+    /// Whether the store point of the mirror cannot be read.
+    #[doc(hidden)]
+    pub fn is_unreachable(&self) -> bool {
+        self.error.as_deref() == Some(UNREACHABLE)
     }
 }
 
@@ -112,7 +121,7 @@ impl fmt::Display for ArchiveMirror {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.state {
             MirrorState::InSync => f.write_str("in sync"),
-            MirrorState::Behind if self.behind_since.is_none() => f.write_str("offline"),
+            MirrorState::Behind if self.is_unreachable() || self.behind_since.is_none() => f.write_str("unreachable"),
             MirrorState::Behind => write!(f, "behind by {}", durations::estimate(self.lag_seconds)),
             MirrorState::Copying | MirrorState::Damaged => f.write_str(self.state.as_str()),
         }

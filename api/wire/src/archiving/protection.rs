@@ -10,6 +10,7 @@ use bursar_domain::{
     archive::{self, Archive, Status},
     excerpt::LISTED_MAX,
     mirror::{self, Phase, Scope},
+    store_point,
 };
 use bursar_wire_macros::omit_none;
 use serde::{Deserialize, Serialize};
@@ -97,6 +98,29 @@ pub struct Protection {
     pub places: Vec<PlaceAtRisk>,
     /// Number of sites and destinations that are not listed.
     pub unlisted_places: u64,
+}
+
+/// The protection, with the mirrors that cannot be reached.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ProtectionDetails {
+    /// The protection.
+    #[serde(flatten)]
+    pub protection: Protection,
+    /// Of the archives that count as `behind`, those whose mirror cannot be read.
+    #[serde(default)]
+    pub unreachable_mirrors: u64,
+}
+
+/// The archives whose mirror counts as behind because its store point cannot be read.
+#[doc(hidden)]
+pub fn with_unreachable_mirror(state: &State) -> impl Iterator<Item = &Archive> {
+    let unreadable = state.store_points().iter().filter(|row| !store_point::is_readable(state, row.id));
+    unreadable.flat_map(|row| archive::on_store_point(state, row.id)).filter_map(|copy| {
+        let source = mirror::source_of(state, copy)?;
+        let health = mirror::health(state, source)?;
+        (health.phase == Phase::Behind && health.mirror?.id == copy.id).then_some(source)
+    })
 }
 
 /// Number of archives by the state of their mirror.
@@ -206,27 +230,33 @@ impl MirrorCounts {
     pub const fn total(self) -> u64 {
         self.in_sync + self.copying + self.behind + self.damaged + self.not_mirrored
     }
-}
 
-/// For instance `7 in sync, 1 behind, 2 not mirrored; greatest lag 5 min`.
-impl fmt::Display for MirrorCounts {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    /// For instance `7 in sync, 1 behind, 2 not mirrored; greatest lag 5 min`. `unreachable` is a part of `behind`.
+    #[doc(hidden)]
+    pub fn described(self, unreachable: u64) -> String {
         let counts = [
             (self.in_sync, "in sync"),
             (self.copying, "copying"),
-            (self.behind, "behind"),
+            (self.behind.saturating_sub(unreachable), "behind"),
+            (self.behind.min(unreachable), "unreachable"),
             (self.damaged, "damaged"),
             (self.not_mirrored, "not mirrored"),
         ];
         let parts: Vec<_> =
             counts.iter().filter(|(count, _)| *count > 0).map(|(count, what)| format!("{count} {what}")).collect();
-        f.write_str(&if parts.is_empty() { "no archives".to_owned() } else { parts.join(", ") })?;
+        let mut clauses = vec![if parts.is_empty() { "no archives".to_owned() } else { parts.join(", ") }];
         if self.home_unreadable > 0 {
-            write!(f, "; {} of them without a readable home", self.home_unreadable)?;
+            clauses.push(format!("{} of them without a readable home", self.home_unreadable));
         }
         if self.greatest_lag_seconds > 0 {
-            write!(f, "; greatest lag {}", durations::estimate(self.greatest_lag_seconds))?;
+            clauses.push(format!("greatest lag {}", durations::estimate(self.greatest_lag_seconds)));
         }
-        Ok(())
+        clauses.join("; ")
+    }
+}
+
+impl fmt::Display for MirrorCounts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.described(0))
     }
 }

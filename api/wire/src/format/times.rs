@@ -19,6 +19,21 @@ pub fn timestamp(pointer: &str, text: &str) -> Result<Timestamp, FieldError> {
         .ok_or_else(|| FieldError::new(pointer, "must be an RFC 3339 time, for example 2031-05-17T08:30:00Z"))
 }
 
+/// The distance of a time from `now`, rounded down, as in `3 h ago` or `in 12 days`.
+#[doc(hidden)]
+pub fn relative(time: Timestamp, now: Timestamp) -> String {
+    let minutes = time.0.abs_diff(now.0) / 60_000;
+    let distance = match (minutes / 60, minutes / (24 * 60)) {
+        _ if minutes == 0 => return "just now".to_owned(),
+        (0, _) => format!("{minutes} min"),
+        (hours, 0..2) => format!("{hours} h"),
+        (_, days @ ..90) => format!("{days} days"),
+        (_, days @ ..730) => format!("{} months", days / 30),
+        (_, days) => format!("{} years", days / 365),
+    };
+    if time < now { format!("{distance} ago") } else { format!("in {distance}") }
+}
+
 /// Formats a minute of the day as `HH:MM`. Minute 1440 is `24:00`.
 pub fn minute_of_day(minute: u16) -> String {
     format!("{:02}:{:02}", minute / 60, minute % 60)
@@ -53,6 +68,15 @@ mod tests {
         for wrong in ["", "2023-11-14", "tomorrow", "1969-12-31T23:59:59Z", "2023-11-14 22:13:20"] {
             assert_eq!(timestamp("/at", wrong).unwrap_err().pointer, "/at", "{wrong}");
         }
+    }
+
+    #[test]
+    fn relative_time_has_the_largest_useful_unit() {
+        let (now, hour) = (Timestamp(1 << 40), 3_600_000);
+        let past = [59_999, hour - 1, 47 * hour, 48 * hour].map(|ms| relative(Timestamp(now.0 - ms), now));
+        assert_eq!(past, ["just now", "59 min ago", "47 h ago", "2 days ago"]);
+        let future = [89, 90, 730].map(|days| relative(now.plus_ms(days * 24 * hour), now));
+        assert_eq!(future, ["in 89 days", "in 3 months", "in 2 years"]);
     }
 
     #[test]

@@ -24,6 +24,28 @@ pub struct FleetMap {
     pub observed_absent: Option<String>,
 }
 
+/// The map, with the mirrors that cannot be reached.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct FleetMapDetails {
+    /// The map.
+    #[serde(flatten)]
+    pub map: FleetMap,
+    /// The destinations that have archives whose mirror cannot be read. Those count as `behind`.
+    #[serde(default)]
+    pub unreachable_mirrors: Vec<UnreachableMirrors>,
+}
+
+/// The archives of a destination whose mirror cannot be read.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct UnreachableMirrors {
+    /// ID of the destination.
+    pub destination: u64,
+    /// Number of archives.
+    pub archives: u64,
+}
+
 /// A destination on the map.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct MapDestination {
@@ -87,7 +109,7 @@ pub enum MapState {
     Degraded,
     /// It has no room for backups.
     Full,
-    /// It cannot be used. For a destination, that is true of all its servers.
+    /// It cannot be used. For a destination, that is true of all its servers, or of all its store points.
     Offline,
 }
 

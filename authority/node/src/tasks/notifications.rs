@@ -1,15 +1,17 @@
-//! A task of the leader: fills the outbox, sends its messages, and records each attempt.
+//! A task of the leader: fills the outbox, sends its messages and the weekly reports, and records each attempt.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use bursar_domain::{
-    Actor, ChannelId, Duty, Level, ObjectRef, RequestId, State,
-    notification::{AttemptDetails, AttemptResult, Command},
+    Actor, ChannelId, Command, Duty, Level, ObjectRef, RequestId, State,
+    channel::{self, Channel},
+    device_protection::{Grader, OfflineAddresses, Report},
+    notification::{AttemptDetails, AttemptResult},
     plan::notification as plan,
 };
 use bursar_macros::boxed;
 use bursar_net::{ClusterKey, TaskSet};
-use bursar_notify::{Sender, render::Renderer};
+use bursar_notify::{Attempt, Message, Options, SendError, Sender, render::Renderer};
 use bursar_protocol::cluster_key_at;
 use bursar_raft::{Consistency, Node, Proposed, internal_submission};
 use tokio::time::{Instant, sleep};
@@ -40,7 +42,7 @@ impl Notifier {
             sleep(CHECK_INTERVAL).await;
             let due = plan::enqueue(&self.node.latest(), self.node.time().ledger);
             if let Some(command) = due {
-                self.submit(ObjectRef::Cluster, command).await;
+                self.submit(ObjectRef::Cluster, command.into()).await;
             }
             while let Some(ended) = tasks.try_join_next() {
                 busy.remove(&ended.expect("the task of a channel neither panics nor is aborted"));
@@ -49,6 +51,11 @@ impl Notifier {
             for (channel, _) in plan::sendable(&state, self.node.time().ledger) {
                 if busy.insert(channel.id) {
                     tasks.spawn(self.clone().drain(channel.id));
+                }
+            }
+            for channel in plan::due_reports(&state, self.node.time().ledger) {
+                if busy.insert(channel.id) {
+                    tasks.spawn(self.clone().send_report(channel.id));
                 }
             }
         }
@@ -80,13 +87,49 @@ impl Notifier {
                 warn!(channel = id.0, notification = notification.id.0, ?result, %answer, "notification not delivered");
             }
             let details = if has_details { attempt.details.clone() } else { AttemptDetails::default() };
-            let record = notification.record_attempt_with(result, answer, details);
-            // Only the record is retried: without it, the message would be sent again.
-            while !self.submit(notification.id.into(), record.clone()).await {
-                sleep(CHECK_INTERVAL).await;
-            }
+            self.record(notification.id.into(), notification.record_attempt_with(result, answer, details).into()).await;
         }
         id
+    }
+
+    /// Makes one attempt to send the weekly report of a channel.
+    async fn send_report(self, id: ChannelId) -> ChannelId {
+        let Some(state) = self.confirmed_state().await else { return id };
+        let due = plan::due_reports(&state, self.node.time().ledger).find(|channel| channel.id == id);
+        let Some(rendered) = due.map(|channel| self.render_report(&state, channel)) else { return id };
+        drop(state);
+        let attempt = match rendered {
+            Ok(Some((message, options))) => self.sender.attempt(&message, &options).await,
+            Ok(None) => Ok(String::new()).into(),
+            Err(error) => error.into(),
+        };
+        self.record(id.into(), record_of_report(id, &attempt).into()).await;
+        id
+    }
+
+    /// `None` if all recipients have the report.
+    fn render_report(&self, state: &State, channel: &Channel) -> Result<Option<(Message, Options)>, SendError> {
+        let now = self.node.time().ledger;
+        let Some(weekly) = &channel.weekly_report else { return Ok(None) };
+        let recipients = weekly.open_recipients(state, channel, now);
+        if recipients.is_empty() {
+            let error = "no recipient gets the alerts of the whole fleet. Add an address to the channel";
+            return if weekly.reached.is_empty() { Err(SendError::Retry(error.to_owned())) } else { Ok(None) };
+        }
+        let offline = OfflineAddresses::of(state);
+        let report = Report::of(Grader { state, now, offline: &offline }, |_| true);
+        let cluster = state.cluster().map(|cluster| cluster.id.to_string()).unwrap_or_default();
+        let key = format!("{cluster}-report-{}-{}", channel.id.0, now.0);
+        let cluster_key = cluster_key_at(&self.cluster_key, state);
+        let renderer = Renderer { state, channel, cluster_key: &cluster_key };
+        Ok(Some((renderer.report(&key, &recipients, &report)?, renderer.options(self.node.id())?)))
+    }
+
+    /// Only the record of an attempt is retried: without it, the message would be sent again.
+    async fn record(&self, object: ObjectRef, command: Command) {
+        while !self.submit(object, command.clone()).await {
+            sleep(CHECK_INTERVAL).await;
+        }
     }
 
     /// The state with all recorded attempts, if a quorum confirms that this node still leads.
@@ -99,10 +142,26 @@ impl Notifier {
     /// Returns whether the command was applied.
     async fn submit(&self, object: ObjectRef, command: Command) -> bool {
         let planned_on = self.node.latest().revision();
-        let mut submission = internal_submission(Actor::Duty(Duty::Notification), planned_on, object, command.into());
-        // Messages become due as time passes, also without a new revision. Both commands are idempotent by themselves.
+        let mut submission = internal_submission(Actor::Duty(Duty::Notification), planned_on, object, command);
+        // Messages become due as time passes, also without a new revision. The commands are idempotent by themselves.
         let request = format!("{}.{}", submission.request, self.node.time().ledger.0);
         submission.request = RequestId::minted(&request).expect("names and numbers are visible ASCII");
         self.node.propose(&submission, LEDGER_TIMEOUT).await == Proposed::Applied
     }
+}
+
+/// A recipient that the server refuses for good gets no further attempt, unless it refuses all.
+fn record_of_report(channel: ChannelId, attempt: &Attempt) -> channel::Command {
+    let results = || attempt.details.recipients.iter();
+    let deferred = results().find(|recipient| recipient.result == AttemptResult::Failed);
+    let error = match &attempt.outcome {
+        Ok(_) => deferred.map(|recipient| format!("{} is deferred: {}", recipient.address.as_str(), recipient.answer)),
+        Err(error) => Some(error.to_string()),
+    };
+    match &error {
+        Some(error) => warn!(channel = channel.0, error, "weekly report not delivered"),
+        None => info!(channel = channel.0, "weekly report delivered"),
+    }
+    let reached = results().filter(|recipient| attempt.outcome.is_ok() && recipient.result != AttemptResult::Failed);
+    channel::Command::RecordReport { channel, reached: reached.map(|recipient| recipient.address.clone()).collect(), error }
 }

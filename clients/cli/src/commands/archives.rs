@@ -22,7 +22,7 @@ use bursar_wire::{
     Client,
     archives::{Archive, ArchiveIntegrity, ArchiveState, PlaceArchive},
     destinations::Destination,
-    devices::Device,
+    device_protection::DeviceDetails,
     moves::{CreateMove, Move},
     sizes,
     store_points::StorePoint,
@@ -163,7 +163,7 @@ impl ArchiveCommand {
             }
             Self::Show { archive, version } => show(session, &archive, &version).await,
             Self::Place { device, destination, options } => {
-                let device = session.find::<Device>(&device).await?.id;
+                let device = session.find::<DeviceDetails>(&device).await?.id;
                 let request = PlaceArchive { device, destination: session.find::<Destination>(&destination).await?.id };
                 let answer = session.client.post(Archive::PATH, &request, options.change()).await?;
                 let effect = if answer.status == 201 { "created" } else { "unchanged: found" };

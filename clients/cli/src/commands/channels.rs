@@ -1,6 +1,7 @@
 //! `bursar channel`
 
 mod test_message;
+mod weekly_report;
 
 use std::{
     fs,
@@ -74,6 +75,8 @@ pub enum ChannelCommand {
     },
     /// Send a test message, and show the response of the server
     Test(test_message::TestOptions),
+    /// Show or set whether a mail channel sends the report of `bursar report` each Monday
+    WeeklyReport(weekly_report::WeeklyReportCommand),
     /// Remove a channel with its pending messages
     Remove {
         /// ID or name of the channel
@@ -189,6 +192,7 @@ impl ChannelCommand {
                 session.edit::<Channel>(&channel, &request, &options).await
             }
             Self::Test(options) => options.run(session).await,
+            Self::WeeklyReport(command) => command.run(session).await,
             Self::Remove { channel, options } => {
                 let channel: Channel = session.find(&channel).await?;
                 let warning =

@@ -2,14 +2,14 @@
 
 mod files;
 
-use std::path::PathBuf;
+use std::{collections::BTreeSet, path::PathBuf};
 
 use bursar_wire::{
     Client,
     archives::Archive,
     destinations::Destination,
     device_groups::DeviceGroup,
-    devices::Device,
+    device_protection::DeviceDetails,
     repositories::{
         AddDevice, Credential, CredentialAccess, CredentialList, CredentialStatus, IssuedCredential, RequestCredential,
         ResticSettings,
@@ -28,7 +28,7 @@ use super::archives::{
     repositories::{parse_time, repository_of, warn_if_pending},
 };
 use crate::{
-    failure::{Exit, Failure},
+    failure::{Exit, Failure, TokenFault},
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, VersionOptions},
     output::{self, or_dash},
@@ -141,7 +141,7 @@ impl Add {
         let destination = session.find::<Destination>(&self.destination).await?.id;
         let group = session.find_optional::<DeviceGroup>(self.group.as_deref()).await?;
         let request = AddDevice { name: self.name, destination, group, access: self.options.access };
-        self.options.issue(session, Device::PATH, &request, request.access.unwrap_or_default()).await?;
+        self.options.issue(session, DeviceDetails::PATH, &request, request.access.unwrap_or_default()).await?;
         advise_address(session, destination).await
     }
 }
@@ -204,12 +204,12 @@ impl CredentialCommand {
                 session.show_version(&version)
             }
             Self::Add { device, destination, mirror, at, options } => {
-                let device: Device = session.find(&device).await?;
+                let device = find_device(session, &device).await?;
                 let destination = match destination {
                     Some(destination) => Some(session.find::<Destination>(&destination).await?.id),
                     None if mirror => None,
                     None => {
-                        let only = ArchiveReference { archive: format!("device:id:{}", device.id), destination: None };
+                        let only = ArchiveReference { archive: format!("device:id:{device}"), destination: None };
                         let name_it = |failure: Failure| failure.with_hint("Name the destination with --destination.");
                         Some(only.find(session, &VersionOptions::default()).await.map_err(name_it)?.destination)
                     }
@@ -217,7 +217,7 @@ impl CredentialCommand {
                 let default = if at.is_some() || mirror { CredentialAccess::Restore } else { CredentialAccess::Backup };
                 let request = RequestCredential { destination, access: options.access, at, mirror };
                 let access = request.access.unwrap_or(default);
-                options.issue(session, &format!("{}/credentials", device.api_path()), &request, access).await
+                options.issue(session, &format!("{}/{device}/credentials", DeviceDetails::PATH), &request, access).await
             }
             Self::Revoke { archive: reference, id, mirror, options } => {
                 let archive = find(session, &reference, mirror, &VersionOptions::default()).await?;
@@ -251,6 +251,26 @@ impl CredentialCommand {
                 resume(session, archives, all, &options).await
             }
         }
+    }
+}
+
+/// The users of a site may not read devices, but they see the names on its archives.
+async fn find_device(session: &Session<'_>, reference: &str) -> Result<u64, Failure> {
+    let refusal = match session.find::<DeviceDetails>(reference).await {
+        Err(failure) if failure.token_fault == Some(TokenFault::Insufficient) => failure,
+        found => return Ok(found?.id),
+    };
+    if let Ok(id) = reference.trim_start_matches("id:").parse() {
+        return Ok(id);
+    }
+    let Ok(archives) = matching(session, &VersionOptions::default(), format!("device_name={reference}")).await else {
+        return Err(refusal);
+    };
+    let devices: BTreeSet<_> = archives.iter().map(|archive| archive.device).collect();
+    match Vec::from_iter(devices)[..] {
+        [only] => Ok(only),
+        [] => Err(Failure::new(Exit::NotFound, format!("Not found: an archive of device “{reference}”."), Archive::LIST)),
+        _ => Err(Failure::new(Exit::Usage, format!("Several devices are named “{reference}”. Use its ID."), Archive::LIST)),
     }
 }
 

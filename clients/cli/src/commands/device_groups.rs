@@ -13,7 +13,7 @@ use bursar_wire::{
     device_groups::{
         CreateDeviceGroup, DeviceGroup, EditDeviceGroup, EditUpgradeRules, GroupUpgrade, SetEnrollmentKey, UpgradeDevices,
     },
-    devices::Device,
+    device_protection::DeviceDetails,
     durations,
     query::ListQuery,
     release_keys::ReleaseKey,
@@ -184,7 +184,7 @@ impl DeviceGroupCommand {
             Self::Upgrade { device_group, release, test_device, options } => {
                 let before: DeviceGroup = session.find(&device_group).await?;
                 let release = find_release(session, &VersionOptions::default(), &release).await?.id.to_string();
-                let test_device = session.find_optional::<Device>(test_device.as_deref()).await?;
+                let test_device = session.find_optional::<DeviceDetails>(test_device.as_deref()).await?;
                 let path = format!("{}/upgrade", before.api_path());
                 let answer = session.client.post(&path, &UpgradeDevices { release, test_device }, options.change()).await?;
                 session.show_edited(&before, &answer, options.change.dry_run)

@@ -19,6 +19,7 @@ pub(crate) mod notifications;
 pub(crate) mod operations;
 pub(crate) mod release_keys;
 pub(crate) mod releases;
+mod report;
 pub(crate) mod roles;
 pub(crate) mod servers;
 pub(crate) mod sites;
@@ -36,7 +37,7 @@ use bursar_wire::{
     cluster::{InvitationDetails, Member},
     destinations::Destination,
     device_groups::DeviceGroup,
-    devices::Device,
+    device_protection::DeviceDetails,
     drains::Drain,
     identity_providers::IdentityProvider,
     moves::Move,
@@ -75,6 +76,8 @@ macro_rules! command_groups {
         #[derive(Subcommand, Clone, Debug)]
         pub enum CommandGroup {
             $($(#[$($help)*])* $group(WithOptions<$commands>),)*
+            /// Show the last week by site and device, with space and incidents
+            Report(report::ReportCommand),
         }
 
         impl CommandGroup {
@@ -83,6 +86,7 @@ macro_rules! command_groups {
                     $(Self::$group(WithOptions { options, command }) => {
                         command.run(&mut Session::open_for(needed, &options, environment).await?).await
                     })*
+                    Self::Report(report) => report.run(&mut Session::open_for(needed, &report.options, environment).await?).await,
                 }
             }
         }
@@ -166,7 +170,7 @@ command_groups! {
     /// Manage device groups, and upgrade their devices
     DeviceGroup(device_groups::DeviceGroupCommand) for [DeviceGroup],
     /// Manage devices, or run this machine as one
-    Device(devices::DeviceCommand) for [Device],
+    Device(devices::DeviceCommand) for [DeviceDetails],
     /// Manage the credentials with which restic reaches the archives of devices
     Credential(credentials::CredentialCommand) for [],
     /// Export, compare and apply the configuration of the fleet as one file

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bursar_net::{SystemClock, WallClock};
 use bursar_wire::{device_groups::DeviceGroup, page::PAGE_ITEMS_MAX, query::ListQuery, sites::Site};
 use serde::Serialize;
 
@@ -50,7 +51,12 @@ impl Session<'_> {
         if self.format == Format::Json {
             return self.console.line(&output::json(document));
         }
-        let fitted = output::fitted_table(heading, rows.into_iter().collect(), self.width, spare);
+        let mut rows: Vec<_> = rows.into_iter().collect();
+        // Programs and --wide get the exact times.
+        if matches!(self.console.output_target, crate::OutputTarget::Terminal) && self.width.is_some() {
+            output::replace_times_by_ages(heading, &mut rows, bursar_domain::Timestamp(SystemClock.now_unix_ms()));
+        }
+        let fitted = output::fitted_table(heading, rows, self.width, spare);
         self.console.text(&fitted.text)?;
         fitted.notice().map_or(Ok(()), |notice| self.console.eprintln(&notice))
     }

@@ -9,14 +9,15 @@ use bursar_domain::Level;
 use bursar_wire::{
     Client, ClientError,
     client::{Failure as NodeFailure, NodeUrl},
+    device_protection::ProtectionSummary,
     problem::code::{NO_LEADER, NO_QUORUM},
-    protection::Protection,
+    protection::ProtectionDetails,
     query::ReadQuery,
     status::{Check, Grade, MemberStatus, NodeRole, Status},
     upgrades::UpgradeSummary,
 };
 use futures_util::{Stream, StreamExt, future::join_all, stream::FuturesUnordered};
-use serde::Serialize;
+use serde::{Serialize, de::DeserializeOwned};
 use tokio::time::{sleep, timeout};
 
 use crate::{commands::upgrades::unfinished, failure::Failure, member_urls, options::VersionOptions, session::Session};
@@ -42,7 +43,10 @@ pub(super) struct StatusReport {
     pub upgrade: Option<UpgradeSummary>,
     /// How well mirrors protect the archives, if there are any that the caller may see.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub protection: Option<Protection>,
+    pub protection: Option<ProtectionDetails>,
+    /// Whether the devices are protected, if there are any that the caller may see.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub devices: Option<ProtectionSummary>,
 }
 
 /// The probe result of a member.
@@ -69,9 +73,17 @@ impl StatusReport {
         }
         // The status is shown without them if the node does not answer in time, or refuses the request.
         let version = VersionOptions { stale: true, ..VersionOptions::default() };
-        let protection = if report.status.level >= Level::FIFTH.0 { protection(&session.client, &version).await } else { None };
+        let mut protection: Option<ProtectionDetails> = None;
+        let mut devices: Option<ProtectionSummary> = None;
+        if report.status.level >= Level::FIFTH.0 {
+            let client = &session.client;
+            (protection, devices) =
+                tokio::join!(summary(client, "protection", &version), summary(client, "device-protection", &version));
+        }
+        let protection = protection.filter(|details| details.protection.archives.total() > 0);
+        let devices = devices.filter(|devices| devices.total() > 0);
         let upgrade = tokio::time::timeout(MEMBER_TIMEOUT, unfinished(&session.client, &version)).await;
-        Ok(Self { upgrade: upgrade.ok().and_then(Result::ok).flatten(), protection, ..report })
+        Ok(Self { upgrade: upgrade.ok().and_then(Result::ok).flatten(), protection, devices, ..report })
     }
 
     pub async fn take(session: &Session<'_>) -> Result<Self, Failure> {
@@ -98,7 +110,7 @@ impl StatusReport {
 
     /// The status of a leader with a quorum.
     pub fn confirmed(status: Status) -> Self {
-        Self { status, probes: Vec::new(), upgrade: None, protection: None }
+        Self { status, probes: Vec::new(), upgrade: None, protection: None, devices: None }
     }
 
     /// Combines the status of one node with the probe results of the other members.
@@ -112,7 +124,7 @@ impl StatusReport {
             return Self::confirmed(status);
         }
         add_leader_check(&mut status, &probes);
-        Self { status, probes, upgrade: None, protection: None }
+        Self { status, probes, upgrade: None, protection: None, devices: None }
     }
 
     /// The leader according to the status, if it is unreachable from this machine.
@@ -126,10 +138,9 @@ impl StatusReport {
     }
 }
 
-/// `None` if the caller sees no archives.
-async fn protection(client: &Client, version: &VersionOptions) -> Option<Protection> {
-    let answer = tokio::time::timeout(MEMBER_TIMEOUT_MAX, client.get("protection", &version.query())).await.ok()?.ok()?;
-    answer.json::<Protection>().ok().filter(|protection| protection.archives.total() > 0)
+async fn summary<T: DeserializeOwned>(client: &Client, path: &str, version: &VersionOptions) -> Option<T> {
+    let answer = tokio::time::timeout(MEMBER_TIMEOUT_MAX, client.get(path, &version.query())).await.ok()?.ok()?;
+    answer.json().ok()
 }
 
 impl MemberProbe {

@@ -6,6 +6,8 @@ use bursar_domain::text::escape_control_in_lines;
 use bursar_wire::{
     backups::{BackupStatus, RecordedBackup},
     certificates::CertificateStatus,
+    device_protection::{ProtectionSummary, StateCount},
+    protection::ProtectionDetails,
     status::{Counts, Grade, MemberStatus, RaftTimeouts, Status},
     upgrades::{UpgradeProgress, UpgradeSummary},
     wording::counted,
@@ -19,6 +21,7 @@ use crate::{
 };
 
 const SITES_AT_RISK_MAX: usize = 3;
+const DEVICES_MAX: usize = 3;
 
 /// Formats the status.
 pub(super) fn render(report: &StatusReport, console: &Console, width: Option<usize>) -> String {
@@ -35,6 +38,14 @@ pub(super) fn render(report: &StatusReport, console: &Console, width: Option<usi
     if !why.is_empty() {
         line("", why.trim_end().replace('\n', "\n            "));
     }
+    let as_of = as_of(status).map(|as_of| format!(" ({as_of})")).unwrap_or_default();
+    let limited = if status.partial_counts { " (only those visible to you)" } else { "" };
+    if let Some(devices) = &report.devices {
+        line("Devices", StateCount::joined(&devices.states) + limited + &as_of);
+        for text in exposed(devices) {
+            line("", text);
+        }
+    }
     line("Quorum", quorum(report));
     line("Tolerates", tolerated(report));
     if let Some(sites) = status.site_failures() {
@@ -46,15 +57,13 @@ pub(super) fn render(report: &StatusReport, console: &Console, width: Option<usi
         line("Timeouts", format!("heartbeat {heartbeat_ms} ms, election {election_ms} ms; round trips up to {round_trip_ms} ms"));
     }
     line("Cluster", format!("{}, epoch {}, level {}", status.cluster, status.epoch, status.level));
-    let as_of = as_of(status).map(|as_of| format!(" ({as_of})")).unwrap_or_default();
     line(
         "Revision",
         if as_of.is_empty() { format!("{} at {}", status.revision, status.time) } else { status.revision.clone() + &as_of },
     );
-    let limited = if status.partial_counts { " (only those visible to you)" } else { "" };
     line("Storage", storage(status) + limited + &as_of);
-    if let Some(protection) = &report.protection {
-        line("Mirrors", protection.archives.to_string() + limited + &as_of);
+    if let Some(ProtectionDetails { protection, unreachable_mirrors }) = &report.protection {
+        line("Mirrors", protection.archives.described(*unreachable_mirrors) + limited + &as_of);
         let sites = protection.places.iter().filter(|at_risk| at_risk.place.kind == "site" && at_risk.totals.devices > 0);
         for (index, at_risk) in sites.enumerate().take(SITES_AT_RISK_MAX + 1) {
             let text = match index {
@@ -79,7 +88,7 @@ pub(super) fn render(report: &StatusReport, console: &Console, width: Option<usi
         line("History", format!("begins after {floor}"));
     }
     if let Some(backups) = &status.backups {
-        line("Backups", self::backups(backups));
+        line("Authority", self::backups(backups));
     }
     if let Some(certificates) = &status.certificates {
         line("Expiry", expiry(certificates));
@@ -106,6 +115,17 @@ pub(super) fn render(report: &StatusReport, console: &Console, width: Option<usi
     text
 }
 
+/// The worst devices with their causes.
+fn exposed(devices: &ProtectionSummary) -> Vec<String> {
+    let listed = devices.exposed().take(DEVICES_MAX);
+    let mut lines: Vec<_> =
+        listed.map(|it| format!("{}: {}, because {}", it.name, it.protection.state, it.protection.cause_text())).collect();
+    if devices.exposed().count() > DEVICES_MAX {
+        lines.push("more: bursar device list".to_owned());
+    }
+    lines
+}
+
 /// The round trip from each member to each other one.
 fn round_trips(status: &Status) -> String {
     let line = |first: String, cell: &dyn Fn(&MemberStatus) -> String| {
@@ -122,8 +142,8 @@ fn round_trips(status: &Status) -> String {
 fn backups(status: &BackupStatus) -> String {
     let described = |backup: &RecordedBackup| format!("{} at {}", backup.revision, backup.recorded.at);
     match (status.last.as_ref().map(described), status.last_verified.as_ref().map(described)) {
-        (None, None) => "none recorded; see `bursar cluster backup --help`".to_owned(),
-        (last, verified) => format!("last {}, last verified {}", or_dash(last), or_dash(verified)),
+        (None, None) => "no backup of its ledger recorded; see `bursar cluster backup --help`".to_owned(),
+        (last, verified) => format!("last backup of its ledger {}, last verified {}", or_dash(last), or_dash(verified)),
     }
 }
 

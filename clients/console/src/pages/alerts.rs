@@ -7,19 +7,20 @@ use bursar_domain::Permission;
 use bursar_wire::{
     API,
     alerts::{Alert, AlertCondition, AlertExtent, AlertRemedy, AlertSeverity},
+    device_protection::ProtectionSummary,
     durations, sizes,
 };
 use maud::html;
 
 use self::dialogs::{ACKNOWLEDGE, ACKNOWLEDGE_MATCHING, MUTE, UNMUTE};
-use super::{alert_settings, notifications::outbox};
+use super::{alert_settings, device_protection::with_devices, notifications::outbox};
 use crate::{
     context::Context,
     error::Result,
     list::{Controls, List},
     routes::{Area, Route},
     url::Url,
-    view::{Cell, Facts, Page, Section, Table, Tone, capitalized, parse_time},
+    view::{Cell, Facts, Page, Section, Table, Tone, capitalized, count, parse_time},
 };
 
 const LIST: &str = "/alerts";
@@ -47,7 +48,7 @@ pub(super) const AREA: Area = Area {
             .needs(Permission::AlertRead)
             .with_past()
             .shows("alert")
-            .covers(&[("read_alert", "alert show"), ("read_alert_remedy", "alert show")]),
+            .covers(&[("read_alert", "alert show"), ("read_alert_remedy", "alert show"), ("read_alert_devices", "alert show")]),
     ],
     actions: &[&ACKNOWLEDGE, &ACKNOWLEDGE_MATCHING, &MUTE, &UNMUTE],
 };
@@ -55,10 +56,14 @@ pub(super) const AREA: Area = Area {
 async fn list(context: &Context) -> Result<Page> {
     let list = List::of("alerts").search("text").views(VIEWS).sorted_by("-id");
     let filter = context.condition(&list);
-    let (alerts, controls) = context.list::<Alert>(list).await?;
+    let (mut alerts, controls) = context.list::<Alert>(list).await?;
+    let is_default_view = filter.is_none() && context.exported_section().is_none();
+    let suppressed = if is_default_view { take_suppressed(&mut alerts) } else { Vec::new() };
     let controls = if alerts.is_empty() { controls } else { with_full_export(context, controls, filter.as_deref()) };
     let table = Table::of(&alerts, |alert| alert.id)
-        .column("Alert", |alert| Cell::object("alert", alert.id, &alert.text).line(Cell::muted(reason(alert))))
+        .column("Alert", |alert| {
+            Cell::object("alert", alert.id, &alert.text).line(Cell::muted(reason(alert))).line(consequences(alert, &suppressed))
+        })
         .sorts("id")
         .wraps()
         .column("Severity", severity)
@@ -82,6 +87,30 @@ async fn list(context: &Context) -> Result<Page> {
         .section(Section::untitled("alerts").table(table)))
 }
 
+/// Takes out the alerts that another one on the page suppresses, so that an incident has one row.
+fn take_suppressed(alerts: &mut Vec<Alert>) -> Vec<Alert> {
+    let causes: Vec<_> = alerts.iter().filter(|alert| alert.inhibited_by.is_none()).map(|alert| alert.id).collect();
+    alerts.extract_if(.., |alert| suppressing_alert(alert).is_some_and(|cause| causes.contains(&cause))).collect()
+}
+
+fn suppressing_alert(alert: &Alert) -> Option<u64> {
+    alert.inhibited_by.as_ref().filter(|by| by.kind == "alert").map(|by| by.id)
+}
+
+fn consequences(cause: &Alert, suppressed: &[Alert]) -> Option<Cell> {
+    let number = suppressed.iter().filter(|alert| suppressing_alert(alert) == Some(cause.id)).count() as u64;
+    (number > 0)
+        .then(|| Cell::muted("Suppresses").and(Cell::link(Url::new(LIST).with("filter", "open=true"), count(number, "alert"))))
+}
+
+async fn affected_devices(context: &Context, alert: u64) -> Result<Option<Section>> {
+    let devices: ProtectionSummary = context.read(format!("alerts/{alert}/devices")).await?;
+    let unlisted = devices.total() - devices.worst.len() as u64;
+    let section = Section::new("devices", "Affected devices");
+    let can_read_devices = context.can(Permission::DeviceRead);
+    Ok((devices.total() > 0).then(|| with_devices(section, &devices, &devices.worst, unlisted, can_read_devices)))
+}
+
 async fn show(context: &Context) -> Result<Page> {
     let id = context.id()?;
     let alert: Alert = context.read(format!("alerts/{id}")).await?;
@@ -95,6 +124,7 @@ async fn show(context: &Context) -> Result<Page> {
         .button_if(alert.open && !is_muted, MUTE.on(id))
         .button_if(is_muted, UNMUTE.on(id))
         .section(Section::untitled("alert").facts(facts(context, &alert)))
+        .optional_section(affected_devices(context, id).await?)
         .section(remedy::section(&remedy))
         .optional_section(outbox::section(context, &format!("alert={id}")).await?))
 }
@@ -132,7 +162,7 @@ fn facts(context: &Context, alert: &Alert) -> Facts {
     let acknowledgement = alert.acknowledgement.as_ref();
     let stamp = acknowledgement.map(|given| Cell::time(&given.at).and(Cell::muted("by")).and(&given.by));
     Facts::new()
-        .fact("ID", alert.id.to_string())
+        .id(alert.id)
         .fact("Condition", condition)
         .fact("Reason", reason(alert))
         .fact(&capitalized(&alert.subject.kind), &alert.subject)

@@ -5,7 +5,7 @@ mod dialogs;
 use bursar_domain::Permission;
 use bursar_wire::{
     archives::{Archive, ArchiveAmount, ArchiveIntegrity, ArchiveLocation, ArchiveState, ArchiveTotals},
-    devices::Device,
+    device_protection::DeviceDetails,
     mirrors::ArchiveFailback,
     sizes,
 };
@@ -57,7 +57,7 @@ const VIEWS: &[(&str, &str)] = &[
     ("Lost", "state=lost"),
     ("Home unreadable", "home_unreadable=true"),
     ("Awaits failback", "awaits_failback=true"),
-    ("Mirror behind", "mirror=behind"),
+    ("Mirror not in sync", "mirror=behind"),
     ("Mirrors", MIRRORS),
 ];
 
@@ -67,7 +67,9 @@ async fn list(context: &Context) -> Result<Page> {
     let mirrors =
         context.parameter("filter").filter(is_place).map(|filter| Cell::link(mirrors_url(filter), "Show the mirrors there"));
     let section = Section::untitled("archives").table(table(&archives, controls, ("Device", device))).text(mirrors);
-    Ok(Page::new("Archives").section(section))
+    // The users of a site have no list of devices.
+    let has_no_devices = !context.can(Permission::DeviceRead);
+    Ok(Page::new("Archives").button_if(has_no_devices, repositories::credentials::ADD_DEVICE.button()).section(section))
 }
 
 /// The list of the mirrors that meet a condition.
@@ -75,8 +77,18 @@ pub(super) fn mirrors_url(condition: &str) -> Url {
     Url::new(LIST).with("filter", format!("{MIRRORS},{condition}"))
 }
 
+/// The archive that the state of a device is about. `None` if the user may not see it.
+pub(super) async fn first_of(context: &Context, device: &DeviceDetails) -> Result<Option<Archive>> {
+    let id = device.protection.as_ref().and_then(|protection| protection.archive);
+    let Some(id) = id.filter(|_| context.can(Permission::StorePointRead)) else { return Ok(None) };
+    match context.read(format!("archives/{id}")).await {
+        Err(error) if error.status == 404 => Ok(None),
+        read => read.map(Some),
+    }
+}
+
 /// The archives of a device, for its page.
-pub(super) async fn of_device(context: &Context, device: &Device) -> Result<Option<Section>> {
+pub(super) async fn of_device(context: &Context, device: &DeviceDetails) -> Result<Option<Section>> {
     if !context.can(Permission::StorePointRead) {
         return Ok(None);
     }
@@ -171,7 +183,6 @@ async fn facts(context: &Context, archive: &Archive) -> Result<Facts> {
     let deletion = |time| Cell::time(time).and(Cell::muted("at the earliest, unless the device is reactivated"));
     Ok(Facts::new()
         .fact("Alerts", super::storage::firing_alerts(context, "archive", archive.id).await?)
-        .fact("GUID", Cell::code(&archive.guid))
         .fact("Device", device(archive))
         .fact("Destination", destination(archive))
         .fact("Mirror", archive.mirror.is_none().then(|| mirrors::state(archive)))
@@ -182,7 +193,8 @@ async fn facts(context: &Context, archive: &Archive) -> Result<Facts> {
         .fact(&format!("{} until", capitalized(archive.state.as_str())), archive.state_until.as_deref().map(Cell::time))
         .fact("Deletion", archive.deletes_at.as_deref().map(deletion))
         .fact("Placement", Cell::lines(archive.placement.iter().map(|reason| Cell::text(with_capital(&reason.detail)))))
-        .fact("Placed", &archive.created))
+        .fact("Placed", &archive.created)
+        .fact("GUID", Cell::code(&archive.guid)))
 }
 
 fn can_purge(archive: &Archive) -> bool {
@@ -203,7 +215,13 @@ fn state(archive: &Archive) -> Cell {
         ArchiveState::Expired => Tone::Warning,
         ArchiveState::Lost => Tone::Bad,
     };
-    Cell::status(tone, capitalized(archive.state.as_str()))
+    let is_unreachable = archive.state == ArchiveState::Active && archive.home_unreadable;
+    let status = if is_unreachable {
+        Cell::status(Tone::Bad, "Unreachable")
+    } else {
+        Cell::status(tone, capitalized(archive.state.as_str()))
+    };
+    status
         .and(archive.damage.as_ref().map(|_| Cell::status(Tone::Bad, "Damaged")))
         .and(archive.moving.map(|_| Cell::muted("moving")))
         .and(archive.promotion_state().map(Cell::muted))

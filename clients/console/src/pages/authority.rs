@@ -84,7 +84,7 @@ async fn show(context: &Context) -> Result<Page> {
     let id = member.id;
     let sites = context.names("site", "sites", member.site.into_iter().collect()).await;
     let facts = Facts::new()
-        .fact("ID", id.to_string())
+        .id(id)
         .fact("Role", role(&member))
         .fact("Operation", member.operation.map(|id| Cell::object("operation", id, format!("Operation {id}"))))
         .fact("Replication lag", observed(context, id).and_then(|observed| observed.lag_entries).map(raft::entries))

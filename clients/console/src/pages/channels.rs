@@ -4,7 +4,10 @@ mod dialogs;
 pub(super) mod fields;
 
 use bursar_domain::Permission;
-use bursar_wire::channels::{Channel, ChannelFailure, MailChannel, MailSecurity, WebhookFormat};
+use bursar_wire::{
+    channels::{Channel, ChannelFailure, MailChannel, MailSecurity, WebhookFormat},
+    report::WeeklyReport,
+};
 
 use super::notifications::outbox;
 use crate::{
@@ -20,8 +23,8 @@ pub(super) const AREA: Area = Area {
         .needs(Permission::AlertRead)
         .with_past()
         .shows("channel")
-        .covers(&[("read_channel", "channel show")])],
-    actions: &[&ADD_MAIL, &ADD_WEBHOOK, &EDIT, &TEST, &REMOVE],
+        .covers(&[("read_channel", "channel show"), ("read_weekly_report", "channel weekly-report")])],
+    actions: &[&ADD_MAIL, &ADD_WEBHOOK, &EDIT, &TEST, &WEEKLY_REPORT, &REMOVE],
 };
 
 pub(super) const ADD_MAIL: Action =
@@ -37,6 +40,10 @@ const EDIT: Action = Action::new("edit-channel", "Edit", |context| Box::pin(dial
 const TEST: Action = Action::new("test-channel", "Send test message", |context| Box::pin(dialogs::test(context)))
     .needs(Permission::ClusterNotificationEdit)
     .covers(&[("test_channel", "channel test")]);
+const WEEKLY_REPORT: Action =
+    Action::new("set-weekly-report", "Weekly report", |context| Box::pin(dialogs::weekly_report(context)))
+        .needs(Permission::ClusterNotificationEdit)
+        .covers(&[("set_weekly_report", "channel weekly-report")]);
 const REMOVE: Action = Action::new("remove-channel", "Remove", |context| Box::pin(dialogs::remove(context)))
     .needs(Permission::ClusterNotificationEdit)
     .covers(&[("remove_channel", "channel remove")]);
@@ -70,7 +77,21 @@ async fn show(context: &Context) -> Result<Page> {
         .button(EDIT.on(id))
         .button(REMOVE.on(id))
         .section(Section::untitled("channel").notice(Tone::Bad, channel.failure.as_ref().map(failure)).facts(facts(&channel)))
+        .optional_section(weekly_report(context, &channel).await?)
         .optional_section(outbox::section(context, &format!("channel={id}")).await?))
+}
+
+async fn weekly_report(context: &Context, channel: &Channel) -> Result<Option<Section>> {
+    if channel.mail.is_none() {
+        return Ok(None);
+    }
+    let report: WeeklyReport = context.read(format!("channels/{}/weekly-report", channel.id)).await?;
+    let facts = Facts::new()
+        .fact("Sent", if report.enabled { "On Mondays at 06:00 UTC" } else { "No" })
+        .fact("Last sent", report.sent_at.as_deref().map(Cell::time));
+    let section = Section::new("weekly-report", "Weekly report")
+        .button(WEEKLY_REPORT.on(channel.id).labelled(if report.enabled { "Stop" } else { "Send" }));
+    Ok(Some(section.notice(Tone::Bad, report.error).facts(facts)))
 }
 
 async fn read(context: &Context) -> Result<Channel> {
@@ -80,7 +101,7 @@ async fn read(context: &Context) -> Result<Channel> {
 fn facts(channel: &Channel) -> Facts {
     let mail = channel.mail.as_ref();
     Facts::new()
-        .fact("ID", channel.id.to_string())
+        .id(channel.id)
         .fact(if mail.is_some() { "Mail server" } else { "Webhook" }, server(channel))
         .fact("Encryption", mail.map(|mail| encryption(mail.security)))
         .fact("User name", mail.and_then(|mail| mail.user.as_ref()))

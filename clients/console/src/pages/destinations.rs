@@ -132,7 +132,7 @@ async fn facts(context: &Context, destination: &Destination, space: Option<Space
     let plan = context.can(Permission::StorePointRead).then(|| Cell::link(format!("{LIST}/{id}/balance"), "Balance plan"));
     Ok(Facts::new()
         .fact("Alerts", storage::firing_alerts(context, "destination", *id).await?)
-        .fact("ID", id.to_string())
+        .id(*id)
         .fact("Description", &destination.description)
         .fact("Site", context.names("site", "sites", vec![*site]).await.link(*site))
         .fact("Offered to users", Cell::yes_or_no(destination.offered))

@@ -80,7 +80,7 @@ pub(super) async fn upgrading(context: &Context) -> Result<Vec<Row>> {
 async fn show(context: &Context) -> Result<Page> {
     let group = read(context).await?;
     let facts = Facts::new()
-        .fact("ID", group.id.to_string())
+        .id(group.id)
         .fact("Devices", Cell::number(group.devices.into()))
         .fact("Enrollment", if group.enrollable { "With the last enrollment file" } else { "Needs an enrollment file" })
         .fact("Created", &group.created);

@@ -3,24 +3,38 @@
 mod backup_days;
 
 use bursar_domain::Permission;
-use bursar_wire::devices::{Device, DeviceStep, DeviceUpgrade};
+use bursar_wire::{
+    device_protection::DeviceDetails,
+    devices::{Device, DeviceStep, DeviceUpgrade},
+};
 use hyper::Method;
 
-use super::{archives, device_groups, repositories};
+use super::{archives, device_groups, device_protection, repositories};
 use crate::{
-    context::{Context, Names},
+    context::Context,
     dialog::{Dialog, Field},
     error::Result,
     list::{Controls, List},
     routes::{Action, Area, Route},
-    view::{Cell, Facts, Page, Section, Table, Tone},
+    view::{Cell, Facts, Page, Section, Table, Tone, sentence, with_capital},
 };
 use backup_days::Strips;
 
 const LIST: &str = "/devices";
 
-const VIEWS: &[(&str, &str)] =
-    &[("All", ""), ("Upgrading", "upgrade=offered"), ("Failed", "upgrade=failed"), ("Deactivated", "deactivated=true")];
+const VIEWS: &[(&str, &str)] = &[
+    ("All", ""),
+    ("Damaged", "protection=damaged"),
+    ("Unreachable", "protection=unreachable"),
+    ("Locked out", "protection=locked_out"),
+    ("Never backed up", "protection=never_backed_up"),
+    ("Overdue", "protection=overdue"),
+    ("Single copy", "protection=single_copy"),
+    ("Protected", "protection=protected"),
+    ("Deactivated", "deactivated=true"),
+    ("Upgrading", "upgrade=offered"),
+    ("Upgrade failed", "upgrade=failed"),
+];
 
 pub(super) const AREA: Area = Area {
     routes: &[
@@ -50,7 +64,7 @@ const REPLACE_SECRET: Action =
     Action::new("replace-device-secret", "Replace secret", |context| Box::pin(replace_secret(context)))
         .needs(Permission::DeviceEdit)
         .covers(&[("replace_device_secret", "device replace-secret")]);
-const REVOKE_SECRET: Action = Action::new("revoke-device-secret", "Revoke secret", |context| Box::pin(revoke_secret(context)))
+const REVOKE_SECRET: Action = Action::new("revoke-device-secret", "Lost or stolen", |context| Box::pin(revoke_secret(context)))
     .needs(Permission::DeviceEdit)
     .covers(&[("revoke_device_secret", "device revoke-secret")]);
 const REMOVE: Action = Action::new("remove-device", "Remove", |context| Box::pin(remove(context)))
@@ -58,45 +72,53 @@ const REMOVE: Action = Action::new("remove-device", "Remove", |context| Box::pin
     .covers(&[("remove_device", "device remove")]);
 
 async fn list(context: &Context) -> Result<Page> {
-    let (devices, controls) = context.list::<Device>(List::of("devices").search("name").views(VIEWS).sorted_by("name")).await?;
-    let (groups, strips) = (group_names(context, &devices).await, Strips::of(context, &devices).await?);
+    let (devices, controls) = context.list(List::of("devices").search("name").views(VIEWS).sorted_by("protection")).await?;
+    let strips = Strips::of(context, &devices).await?;
     Ok(Page::new("Devices")
         .button(repositories::credentials::ADD_DEVICE.button().primary())
-        .section(Section::untitled("devices").table(table(&devices, Some(&groups), &strips, controls))))
+        .section(Section::untitled("devices").table(table(&devices, Scope::Fleet, &strips, controls))))
 }
 
 pub(super) async fn of_group(context: &Context, group: u64) -> Result<Section> {
-    let (devices, controls) = context.excerpt(List::of("devices"), &format!("device_group={group}"), LIST).await?;
+    let (devices, controls) =
+        context.excerpt(List::of("devices").sorted_by("protection"), &format!("device_group={group}"), LIST).await?;
     let strips = Strips::of(context, &devices).await?;
-    Ok(Section::new("devices", "Devices").table(table(&devices, None, &strips, controls)))
+    Ok(Section::new("devices", "Devices").table(table(&devices, Scope::Group, &strips, controls)))
 }
 
-/// Without `groups`, the table has no column for them.
-fn table(devices: &[Device], groups: Option<&Names>, strips: &Strips, controls: Controls) -> Table {
+#[derive(PartialEq, Eq)]
+enum Scope {
+    Fleet,
+    Group,
+}
+
+fn table(devices: &[DeviceDetails], scope: Scope, strips: &Strips, controls: Controls) -> Table {
     let mut table = Table::of(devices, |device| device.id)
         .column("Name", |device| Cell::object("device", device.id, &device.name))
-        .sorts("name");
-    if let Some(groups) = groups {
-        table = table.column("Group", |device| groups.link(device.group)).minor();
-    }
-    if !strips.is_empty() {
-        table = table.column(backup_days::HEADING, |device| strips.find(device).map(|(strip, _)| strip));
-    }
-    table = table
-        .column("Last backup", |device| {
-            device.received_bytes.map(|bytes| repositories::backup(device.last_backup_at.as_deref(), bytes))
-        })
-        .column("State", |device| if device.deactivated { "Deactivated" } else { "Active" })
+        .sorts("name")
+        .column("State", state)
+        .sorts("protection")
+        .column("Last backup", last_backup)
+        .column("Cause", |device| device.protection.as_ref().map(|protection| with_capital(protection.cause_text())))
+        .wraps()
         .minor();
+    if !strips.is_empty() {
+        table = table.column(backup_days::HEADING, |device| strips.find(device).map(|(strip, _)| strip)).minor();
+    }
+    if scope == Scope::Fleet {
+        table = table.column("Group", group).minor();
+    }
     // Devices that only back up with restic have neither apps nor check-ins.
-    if devices.iter().any(|device| !device.apps.is_empty() || device.received_bytes.is_none()) {
+    if devices.iter().any(|device| !device.is_restic_only()) {
         table = table
             .column("Upgrade", |device| device.upgrade.as_ref().map(|upgrade| step(upgrade).and(Cell::muted(&upgrade.version))))
-            .column("Apps", apps)
+            .minor()
+            .column("Apps", |device| apps(device))
             .minor()
             .column("Platform", |device| &device.platform)
             .minor()
-            .column("Last check-in", |device| Cell::time(&device.last_seen));
+            .column("Last check-in", |device| Cell::time(&device.last_seen))
+            .minor();
     }
     table
         .controls(controls)
@@ -110,27 +132,61 @@ fn table(devices: &[Device], groups: Option<&Names>, strips: &Strips, controls: 
 
 async fn show(context: &Context) -> Result<Page> {
     let device = read(context).await?;
-    let groups = group_names(context, std::slice::from_ref(&device)).await;
+    let id = device.id;
     let strips = Strips::of(context, std::slice::from_ref(&device)).await?;
-    let facts = Facts::new()
-        .fact(backup_days::HEADING, strips.find(&device).map(|(strip, text)| strip.and(Cell::muted(text))))
-        .fact("ID", device.id.to_string())
-        .fact("GUID", Cell::code(&device.guid))
-        .fact("Group", groups.link(device.group))
-        .fact("Platform", &device.platform)
-        .fact("Apps", apps(&device))
-        .fact("Last check-in", Cell::time(&device.last_seen).and(Cell::muted("(recorded every six hours)")))
-        .fact("Enrolled", Cell::time(&device.created.at));
+    let backups = Facts::new()
+        .fact("Last backup", last_backup(&device))
+        .fact("Received", device.last_backup_at.as_ref().and(device.received_bytes).map(Cell::size))
+        .fact(backup_days::HEADING, strips.find(&device).map(|(strip, text)| strip.and(Cell::muted(text))));
+    let mut summary = Section::untitled("device");
+    if let Some(protection) = device.protection.as_ref().filter(|protection| protection.cause.is_some()) {
+        let advice = Cell::text(sentence(protection.cause_text())).line(protection.remedy.as_ref().map(Cell::prose));
+        summary = summary.notice(device_protection::tone(protection.state), advice);
+    }
+    let restore_points = match archives::first_of(context, &device).await? {
+        Some(archive) => repositories::restore_points::section(context, &archive).await?,
+        None => None,
+    };
     Ok(Page::new(&device.name)
-        .state(device.deactivated.then(|| Cell::status(Tone::Neutral, "Deactivated")).into())
-        .button(EDIT.on(device.id))
-        .button(if device.deactivated { REACTIVATE.on(device.id) } else { DEACTIVATE.on(device.id) })
-        .button(REPLACE_SECRET.on(device.id))
-        .button(REVOKE_SECRET.on(device.id))
-        .button(REMOVE.on(device.id))
-        .section(Section::untitled("device").facts(facts.fact("Secret", device.revocation.as_ref().map(|why| &why.detail))))
+        .state(state(&device))
+        .button_if(restore_points.is_some(), repositories::credentials::RESTORE.on(id).primary())
+        .button(REVOKE_SECRET.on(id))
+        .section(summary.facts(backups))
+        .optional_section(restore_points)
         .optional_section(archives::of_device(context, &device).await?)
-        .optional_section(device.upgrade.as_ref().map(last_upgrade)))
+        .optional_section(device.upgrade.as_ref().map(last_upgrade))
+        .section(details(&device)))
+}
+
+fn details(device: &DeviceDetails) -> Section {
+    let id = device.id;
+    let mut facts = Facts::new().id(id).fact("Group", group(device));
+    if !device.is_restic_only() {
+        facts = facts
+            .fact("Platform", &device.platform)
+            .fact("Apps", apps(device))
+            .fact("Last check-in", Cell::time(&device.last_seen).and(Cell::muted("(recorded every six hours)")))
+            .fact("Secret", device.revocation.as_ref().map(|why| &why.detail));
+    }
+    Section::new("details", "Details")
+        .button(EDIT.on(id))
+        .button(if device.deactivated { REACTIVATE.on(id) } else { DEACTIVATE.on(id) })
+        .button_if(!device.is_restic_only(), REPLACE_SECRET.on(id))
+        .button(REMOVE.on(id))
+        .facts(facts.fact("Enrolled", Cell::time(&device.created.at)).fact("GUID", Cell::code(&device.guid)))
+}
+
+fn state(device: &DeviceDetails) -> Cell {
+    device.protection.as_ref().map(|protection| device_protection::status(protection.state)).into()
+}
+
+/// Backups in the format `objects` have no time.
+fn last_backup(device: &DeviceDetails) -> Option<Cell> {
+    device.received_bytes.map(|_| device.last_backup_at.as_deref().map_or_else(|| Cell::muted("Never"), Cell::relative_time))
+}
+
+fn group(device: &DeviceDetails) -> Cell {
+    Cell::object("device_group", device.group, &device.group_name)
 }
 
 fn last_upgrade(upgrade: &DeviceUpgrade) -> Section {
@@ -153,7 +209,7 @@ async fn edit(context: &Context) -> Result<Dialog> {
 async fn deactivate(context: &Context) -> Result<Dialog> {
     Ok(dialog("Deactivate", Method::POST, "/deactivate", &read(context).await?).description(
         "Its archives accept no more backups. They become cold, expire, and are then deleted. Until then, they can be restored \
-         and the device can be reactivated.",
+         and the device can be reactivated. If it is lost or stolen, also revoke its access.",
     ))
 }
 
@@ -169,8 +225,9 @@ async fn replace_secret(context: &Context) -> Result<Dialog> {
 }
 
 async fn revoke_secret(context: &Context) -> Result<Dialog> {
-    Ok(dialog("Revoke secret of", Method::POST, "/revoke-secret", &read(context).await?).submit("Revoke secret").description(
-        "The device can no longer check in, back up or enroll, and its credentials are revoked. Its archives stay as they are.",
+    Ok(dialog("Lock out the lost or stolen", Method::POST, "/revoke-secret", &read(context).await?).submit("Revoke access").description(
+        "Its secret and all its credentials are revoked: it can no longer read, add or delete backups. Its archives stay as they \
+         are, and Restore gives another machine access to them.",
     ))
 }
 
@@ -181,16 +238,12 @@ async fn remove(context: &Context) -> Result<Dialog> {
         .then_go(LIST))
 }
 
-async fn read(context: &Context) -> Result<Device> {
+async fn read(context: &Context) -> Result<DeviceDetails> {
     context.read(format!("devices/{}", context.id()?)).await
 }
 
-async fn group_names(context: &Context, devices: &[Device]) -> Names {
-    context.names("device_group", "device-groups", devices.iter().map(|device| device.group).collect()).await
-}
-
 /// `route` continues the path of the device in the API.
-fn dialog(verb: &str, method: Method, route: &str, device: &Device) -> Dialog {
+fn dialog(verb: &str, method: Method, route: &str, device: &DeviceDetails) -> Dialog {
     let id = device.id;
     Dialog::new(format!("{verb} device “{}”", device.name), method, format!("devices/{id}{route}"), format!("{LIST}/{id}"))
         .argument(id)

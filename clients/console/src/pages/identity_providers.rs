@@ -74,7 +74,7 @@ async fn read(context: &Context) -> Result<IdentityProvider> {
 
 fn facts(provider: &IdentityProvider) -> Facts {
     Facts::new()
-        .fact("ID", provider.id.to_string())
+        .id(provider.id)
         .fact("Failure", provider.failure.as_deref().map(with_capital))
         .fact("Issuer", Cell::code(&provider.issuer))
         .fact("Client ID", Cell::code(&provider.client_id))

@@ -9,7 +9,7 @@ use std::{
 };
 
 use bursar_domain::Permission;
-use bursar_wire::fleet_map::{FleetMap, MapDestination};
+use bursar_wire::fleet_map::{FleetMap, FleetMapDetails, MapDestination};
 
 use super::{moves, protection};
 use crate::{
@@ -35,7 +35,8 @@ pub(super) const AREA: Area = Area {
 };
 
 async fn show(context: &Context) -> Result<Page> {
-    let FleetMap { mut destinations, observed_absent } = context.read_current("fleet-map").await?;
+    let FleetMapDetails { map, unreachable_mirrors } = context.read_current("fleet-map").await?;
+    let FleetMap { mut destinations, observed_absent } = map;
     destinations.sort_by_key(|row| Reverse((row.destination.state, !row.servers.is_empty())));
     let omitted = destinations.split_off(DESTINATIONS_MAX.min(destinations.len()));
     let faults = omitted.iter().filter(|row| row.destination.state.is_fault()).count();
@@ -43,7 +44,7 @@ async fn show(context: &Context) -> Result<Page> {
         .and((faults > 0).then(|| Cell::status(Tone::Warning, format!("{faults} with faults"))));
     destinations.sort_by_key(|row| row.destination.id);
     let moves = moves::active(context).await?;
-    let map = map(context, &destinations, Painter::new(&moves));
+    let map = self::map(context, &destinations, Painter::new(&moves, &unreachable_mirrors));
 
     let section = Section::untitled("map")
         .text(observed_absent.map(|reason| Cell::muted(format!("The free space is not available: {reason}"))))

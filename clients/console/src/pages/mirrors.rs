@@ -52,9 +52,10 @@ pub(super) fn of_archive(archive: &Archive) -> Option<Section> {
         .fact("Destination", destination(mirror.destination, mirror.destination_name.as_ref()))
         .fact("Stored as", copy)
         .fact("Home", mirror.home.as_ref().map(archives::location));
+    let failure = mirror.error.as_ref().filter(|_| !mirror.is_unreachable());
     let section = Section::new("mirror", "Mirror")
         .notice(Tone::Bad, mirror.damage.as_ref().map(|damage| with_reason("The mirror is damaged", &damage.detail)))
-        .notice(Tone::Warning, mirror.error.as_ref().map(|error| with_reason("The copying keeps failing", error)));
+        .notice(Tone::Warning, failure.map(|error| with_reason("The copying keeps failing", error)));
     Some(section.facts(facts))
 }
 

@@ -88,7 +88,7 @@ async fn show(context: &Context) -> Result<Page> {
     let object = &operation.task.object;
     let is_running = operation.status == OperationStatus::Running;
     let facts = Facts::new()
-        .fact("ID", operation.id.to_string())
+        .id(operation.id)
         .fact(&capitalized(&object.kind), link(object, &servers))
         .fact("Progress", is_running.then(|| steps::progress(&operation)))
         .fact("Started", &operation.created)

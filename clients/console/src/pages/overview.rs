@@ -20,7 +20,7 @@ pub(super) const AREA: Area = Area {
         ("status", "health"),
         ("read_capacity", ""),
         ("read_forecast", ""),
-        ("read_last_backups", ""),
+        ("read_device_protection", ""),
         // The frame of every page provides these.
         ("whoami", ""),
         ("sign_in", "login"),
@@ -39,7 +39,7 @@ async fn show(context: &Context) -> Result<Page> {
         health::card(context).await?,
         backups::card(context, protection.as_ref()).await?,
         space::card(context).await?,
-        running::card(context, protection.as_ref()).await?,
+        running::card(context, protection.as_ref().map(|details| &details.protection)).await?,
     ];
     let page = Page::new("Overview");
     if sections.iter().all(Option::is_none) {

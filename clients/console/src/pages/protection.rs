@@ -3,7 +3,7 @@
 use bursar_domain::Permission;
 use bursar_wire::{
     durations,
-    protection::{Exposure, LossExtent, LossTotals, MirrorCounts, PlaceAtRisk, Protection},
+    protection::{Exposure, LossExtent, LossTotals, MirrorCounts, PlaceAtRisk, Protection, ProtectionDetails},
 };
 
 use super::archives;
@@ -17,13 +17,14 @@ use crate::{
 /// The most places or devices that a section shows.
 const ROWS: usize = 10;
 
-pub(super) async fn of_fleet(context: &Context) -> Result<Option<Protection>> {
+pub(super) async fn of_fleet(context: &Context) -> Result<Option<ProtectionDetails>> {
     read(context, Url::new("protection")).await
 }
 
 /// The summary of the fleet, for the map.
 pub(super) async fn summary(context: &Context) -> Result<Option<Section>> {
-    let Some(Protection { archives, mut places, unlisted_places, .. }) = of_fleet(context).await? else { return Ok(None) };
+    let Some(ProtectionDetails { protection, unreachable_mirrors }) = of_fleet(context).await? else { return Ok(None) };
+    let Protection { archives, mut places, unlisted_places, .. } = protection;
     let omitted = truncate(context, &mut places, unlisted_places, "more place");
     let table = Table::of(&places, |PlaceAtRisk { place, .. }| format!("{}-{}", place.kind, place.id))
         .column("If lost", |row| Cell::from(&row.place).and(Cell::muted(&row.place.kind)))
@@ -35,19 +36,24 @@ pub(super) async fn summary(context: &Context) -> Result<Option<Section>> {
         .column("Size", |row| Cell::size(row.totals.bytes))
         .numeric()
         .when_empty("No archive is stored yet.");
-    Ok(Some(Section::new("protection", "Protection").facts(facts(archives, true)).table(table).text(omitted)))
+    Ok(Some(
+        Section::new("protection", "Protection").facts(facts(archives, unreachable_mirrors, true)).table(table).text(omitted),
+    ))
 }
 
 /// What would be lost with an object, for its page. `kind` is a parameter of the API.
 pub(super) async fn of_object(context: &Context, kind: &str, id: u64) -> Result<Option<Section>> {
-    let protection = read(context, Url::new("protection").with(kind, id)).await?;
-    let Some(Protection { archives, mirrors, exposure: Some(exposure), .. }) = protection else { return Ok(None) };
+    let details = read(context, Url::new("protection").with(kind, id)).await?;
+    let Some(ProtectionDetails { protection, unreachable_mirrors }) = details else { return Ok(None) };
+    let Protection { archives, mirrors, exposure: Some(exposure), .. } = protection else { return Ok(None) };
     let Exposure { totals, mut losses, unlisted_losses } = exposure;
     let held = (mirrors.archives > 0).then(|| match kind {
         "site" => Cell::text(archives::amount(mirrors)),
         _ => Cell::link(archives::mirrors_url(&format!("{kind}={id}")), archives::amount(mirrors)),
     });
-    let facts = facts(archives, false).fact("Mirrors stored here", held).fact("If it were lost now", verdict(totals));
+    let facts = facts(archives, unreachable_mirrors, false)
+        .fact("Mirrors stored here", held)
+        .fact("If it were lost now", verdict(totals));
     let section = Section::new("protection", "Protection").facts(facts);
     if losses.is_empty() {
         return Ok(Some(section));
@@ -71,14 +77,14 @@ pub(super) async fn of_object(context: &Context, kind: &str, id: u64) -> Result<
 }
 
 /// `None` if the user can see no archive and no mirror there.
-async fn read(context: &Context, url: Url) -> Result<Option<Protection>> {
+async fn read(context: &Context, url: Url) -> Result<Option<ProtectionDetails>> {
     if !context.can(Permission::StorePointRead) {
         return Ok(None);
     }
-    match context.read::<Protection>(url).await {
+    match context.read::<ProtectionDetails>(url).await {
         // The user may have the permission only at another place.
         Err(error) if error.status == 404 => Ok(None),
-        read => Ok(Some(read?).filter(|protection| protection.archives.total() + protection.mirrors.archives > 0)),
+        read => Ok(Some(read?).filter(|it| it.protection.archives.total() + it.protection.mirrors.archives > 0)),
     }
 }
 
@@ -90,11 +96,12 @@ fn truncate<T>(context: &Context, rows: &mut Vec<T>, unlisted: u64, noun: &str) 
 }
 
 /// The lists of archives take one condition, so only the numbers of the whole fleet have links.
-fn facts(counts: MirrorCounts, has_links: bool) -> Facts {
+fn facts(counts: MirrorCounts, unreachable: u64, has_links: bool) -> Facts {
     let rows = [
         ("In sync", counts.in_sync, Tone::Good, "mirror=in_sync"),
         ("Copying", counts.copying, Tone::Busy, "mirror=copying"),
-        ("Behind", counts.behind, Tone::Warning, "mirror=behind"),
+        ("Behind", counts.behind.saturating_sub(unreachable), Tone::Warning, "mirror=behind"),
+        ("Mirror unreachable", unreachable, Tone::Warning, "mirror=behind"),
         ("Mirror damaged", counts.damaged, Tone::Bad, "mirror=damaged"),
         ("Not mirrored", counts.not_mirrored, Tone::Neutral, "mirror=none"),
         ("Home unreadable", counts.home_unreadable, Tone::Bad, "home_unreadable=true"),
@@ -119,8 +126,11 @@ pub(super) const fn tone(counts: MirrorCounts) -> Tone {
 }
 
 /// For example `7 in sync, 1 behind`.
-pub(super) fn summary_of_mirrors(counts: MirrorCounts) -> Cell {
-    Cell::status(tone(counts), with_capital(&MirrorCounts { home_unreadable: 0, greatest_lag_seconds: 0, ..counts }.to_string()))
+pub(super) fn summary_of_mirrors(counts: MirrorCounts, unreachable: u64) -> Cell {
+    Cell::status(
+        tone(counts),
+        with_capital(&MirrorCounts { home_unreadable: 0, greatest_lag_seconds: 0, ..counts }.described(unreachable)),
+    )
 }
 
 fn verdict(totals: LossTotals) -> Cell {

@@ -46,7 +46,7 @@ pub(super) async fn section(context: &Context) -> Result<Section> {
 async fn show(context: &Context) -> Result<Page> {
     let key = read(context).await?;
     let facts = Facts::new()
-        .fact("ID", key.id.to_string())
+        .id(key.id)
         .fact("Public key", Cell::markup(copyable("public key", &key.public_key), &key.public_key))
         .fact("Added", &key.created);
     let (signed, controls) =

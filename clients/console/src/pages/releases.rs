@@ -126,7 +126,7 @@ fn facts(context: &Context, release: &Release, manifest: &Manifest) -> Facts {
     let can_plan = !context.is_read_only() && context.can(Permission::UpgradeRead) && is_installable(context, release);
     let plan = can_plan.then(|| Cell::link(format!("{LIST}/{}/plan", release.id), "Show checks and order of the machines"));
     Facts::new()
-        .fact("ID", release.id.to_string())
+        .id(release.id)
         .fact("Withdrawn because", release.withdrawn.as_ref())
         .fact("Date", manifest.date.to_string())
         .fact("Expires", release.expires_at.as_deref().map(Cell::time))

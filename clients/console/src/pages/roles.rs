@@ -48,7 +48,7 @@ pub(super) async fn section(context: &Context) -> Result<Option<Section>> {
 async fn show(context: &Context) -> Result<Page> {
     let role = read(context).await?;
     let facts = Facts::new()
-        .fact("ID", role.id.to_string())
+        .id(role.id)
         .fact("Kind", kind(&role))
         .fact("Description", &role.description)
         .fact("Created", (!role.built_in).then_some(&role.created));

@@ -145,7 +145,7 @@ async fn summary(context: &Context, details: &ServerDetails) -> Result<Section> 
     let is_secondary_only = observed.as_ref().is_some_and(|observed| observed.secondary_only);
     let facts = Facts::new()
         .fact("Alerts", storage::firing_alerts(context, "server", server.id).await?)
-        .fact("ID", server.id.to_string())
+        .id(server.id)
         .fact("Destination", destination(server))
         .fact("Maintenance", maintenance(&server.intent))
         .fact("Primary address", Cell::code(&server.primary_address))

@@ -57,8 +57,7 @@ async fn list(context: &Context) -> Result<Page> {
 
 async fn show(context: &Context) -> Result<Page> {
     let site = read(context).await?;
-    let facts =
-        Facts::new().fact("ID", site.id.to_string()).fact("Expected latency", latency(&site)).fact("Created", &site.created);
+    let facts = Facts::new().id(site.id).fact("Expected latency", latency(&site)).fact("Created", &site.created);
     Ok(Page::new(&site.name)
         .button(EDIT.on(site.id))
         .button(REMOVE.on(site.id))

@@ -157,7 +157,7 @@ async fn facts(context: &Context, details: &StorePointDetails) -> Result<Facts> 
     let server_state = if store_point.server_online { "online" } else { "not online" };
     Ok(Facts::new()
         .fact("Alerts", storage::firing_alerts(context, "store_point", store_point.id).await?)
-        .fact("ID", store_point.id.to_string())
+        .id(store_point.id)
         .fact("Server", server(store_point).and(Cell::muted(server_state)))
         .fact("Path", Cell::code(&store_point.path))
         .fact("Directory", Cell::code(&store_point.directory))

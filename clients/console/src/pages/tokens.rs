@@ -92,7 +92,7 @@ async fn show(context: &Context) -> Result<Page> {
     let token = read(context).await?;
     let session = token.session.as_ref();
     let facts = Facts::new()
-        .fact("ID", token.id.to_string())
+        .id(token.id)
         .fact("Owner", owner(&token))
         .fact("Permissions", permissions(&token))
         .fact("Issued", &token.created)

@@ -120,7 +120,7 @@ fn facts(upgrade: &UpgradeSummary) -> Facts {
     let accepted =
         upgrade.accepted.iter().map(|accepted| Cell::text(check_name(&accepted.check)).and(Cell::muted(&accepted.reason)));
     Facts::new()
-        .fact("ID", upgrade.id.to_string())
+        .id(upgrade.id)
         .fact("Release", Cell::object("release", upgrade.release, &upgrade.version))
         .fact("Former version", &upgrade.former_version)
         .fact("Storage servers", pace(&upgrade.options))

@@ -64,7 +64,7 @@ async fn show(context: &Context) -> Result<Page> {
     let user = read(context).await?;
     let external = user.external.as_ref();
     let facts = Facts::new()
-        .fact("ID", user.id.to_string())
+        .id(user.id)
         .fact("E-mail", user.email.as_ref())
         .fact("Second factor", user.second_factor.map(|factor| with_capital(&factor.to_string())))
         .fact("Identity provider", external.map(|external| &external.provider))

@@ -6,10 +6,11 @@ use bursar_domain::text::escape_control_in_lines;
 use bursar_wire::{
     objects::{Actor, NamedObject, Stamp},
     sizes,
+    times::relative,
 };
 use maud::{Markup, html};
 
-use super::{Bar, chart, display_number, display_time, parse_time, prose, text::relative};
+use super::{Bar, chart, display_number, display_time, parse_time, prose};
 use crate::{
     context::Context,
     routes::{Action, Route, object_url},
@@ -171,8 +172,13 @@ impl Cell {
         !self.is_empty() && self.0.iter().all(|part| matches!(part, Part::Bar(_) | Part::Button(_)))
     }
 
-    /// The value in an export: exact numbers, sizes in bytes, times as RFC 3339.
+    /// The value in an export: exact numbers, sizes in bytes, times as RFC 3339. A note after such a value is left out.
     pub(super) fn exported(&self) -> String {
+        match &self.0[..] {
+            [Part::Time(time) | Part::Relative(time), Part::Muted(_) | Part::Status(..), ..] => return time.clone(),
+            [Part::Number(_, number), Part::Muted(_), ..] => return number.to_string(),
+            _ => {}
+        }
         let text = |part: &Part| match part {
             Part::Text(text) | Part::Muted(text) | Part::Code(text) | Part::Prose(text) | Part::Time(text) => Some(text.clone()),
             Part::Status(_, text) | Part::Link(_, text) | Part::Markup(_, text) | Part::Relative(text) => Some(text.clone()),

@@ -64,7 +64,7 @@ pub(crate) fn around(context: &Context, title: &str, content: &Markup) -> Markup
             a.skip href="#content" { "Skip to content" }
             (header(context))
             (navigation::menu(context))
-            main #content tabindex="-1" { (past_notice(context)) (navigation::parent(context)) (content) }
+            main #content tabindex="-1" { (past_notice(context)) (navigation::above_page(context)) (content) }
             (status_line(context))
         }
         dialog #dialog aria-labelledby="dialog-title" {}

@@ -218,7 +218,11 @@ impl Block {
 
 /// Labelled values of one object.
 #[derive(Default)]
-pub(crate) struct Facts(Vec<(String, Cell)>);
+pub(crate) struct Facts {
+    facts: Vec<(String, Cell)>,
+    /// It is shown last.
+    id: Option<u64>,
+}
 
 impl Facts {
     pub(crate) fn new() -> Self {
@@ -227,11 +231,20 @@ impl Facts {
 
     /// Adds a fact, unless its value is empty.
     pub(crate) fn fact(mut self, label: &str, value: impl Into<Cell>) -> Self {
-        self.0.extend(Some(value.into()).filter(|value| !value.is_empty()).map(|value| (label.to_owned(), value)));
+        self.facts.extend(Some(value.into()).filter(|value| !value.is_empty()).map(|value| (label.to_owned(), value)));
         self
     }
 
+    pub(crate) fn id(self, id: u64) -> Self {
+        Self { id: Some(id), ..self }
+    }
+
     pub(crate) fn render(&self, context: &Context) -> Markup {
-        html! { dl.facts { @for (label, value) in &self.0 { dt { (label) } dd { (value.render(context)) } } } }
+        html! {
+            dl.facts {
+                @for (label, value) in &self.facts { dt { (label) } dd { (value.render(context)) } }
+                @if let Some(id) = self.id { dt { "ID" } dd { bdi { (id) } } }
+            }
+        }
     }
 }

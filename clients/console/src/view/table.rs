@@ -219,7 +219,7 @@ mod tests {
     fn export_has_exact_values_and_no_decoration() {
         let table = Table::of(&[("=cmd, \"x\"", 2_048)], |row| row.1)
             .column("Name", |row| row.0)
-            .column("Free", |row| Cell::size(row.1))
+            .column("Free", |row| Cell::size(row.1).and(Cell::muted("on 2 disks")))
             .column("Usage", |row| Cell::bar(Bar::of_total(4_096).part(Tone::Good, row.1)))
             .buttons(|_| Vec::new());
         assert_eq!(Table::from(table).csv(), "\"Name\",\"Free\"\r\n\"'=cmd, \"\"x\"\"\",\"2048\"\r\n");

@@ -27,20 +27,6 @@ pub(crate) fn zone() -> Markup {
     html! { span.zone { "UTC" } }
 }
 
-/// The distance of a time from `now`, rounded down, as in `3 h ago` or `in 12 days`.
-pub(super) fn relative(time: Timestamp, now: Timestamp) -> String {
-    let minutes = time.0.abs_diff(now.0) / 60_000;
-    let distance = match (minutes / 60, minutes / (24 * 60)) {
-        _ if minutes == 0 => return "just now".to_owned(),
-        (0, _) => format!("{minutes} min"),
-        (hours, 0..2) => format!("{hours} h"),
-        (_, days @ ..90) => format!("{days} days"),
-        (_, days @ ..730) => format!("{} months", days / 30),
-        (_, days) => format!("{} years", days / 365),
-    };
-    if time < now { format!("{distance} ago") } else { format!("in {distance}") }
-}
-
 /// Parses a time as pages show it and as browsers send it, with or without seconds, or as RFC 3339.
 pub(crate) fn parse_time(text: &str) -> Option<Timestamp> {
     let text = text.trim().trim_end_matches(" UTC").replacen(' ', "T", 1);
@@ -103,15 +89,6 @@ mod tests {
             assert_eq!(parse_time(text).map(times::rfc3339).as_deref(), Some("2031-05-17T08:30:00.000Z"), "{text}");
         }
         assert_eq!(["42", "1-42", "2031-05-17", ""].map(parse_time), [None; 4]);
-    }
-
-    #[test]
-    fn relative_time_has_the_largest_useful_unit() {
-        let (now, hour) = (Timestamp(1 << 40), 3_600_000);
-        let past = [59_999, hour - 1, 47 * hour, 48 * hour].map(|ms| relative(Timestamp(now.0 - ms), now));
-        assert_eq!(past, ["just now", "59 min ago", "47 h ago", "2 days ago"]);
-        let future = [89, 90, 730].map(|days| relative(now.plus_ms(days * 24 * hour), now));
-        assert_eq!(future, ["in 89 days", "in 3 months", "in 2 years"]);
     }
 
     #[test]

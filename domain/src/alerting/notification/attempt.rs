@@ -192,7 +192,7 @@ fn deferrals(state: &State, channel: &Channel, results: &[RecipientResult], now:
     deferred
 }
 
-fn after_failed_attempt(before: Option<&Failure>, answer: &Text, now: Timestamp) -> Failure {
+pub(crate) fn after_failed_attempt(before: Option<&Failure>, answer: &Text, now: Timestamp) -> Failure {
     let (attempts, since, is_long) = before.map_or((0, now, false), |failure| (failure.attempts, failure.since, failure.is_long));
     let backoff_ms = BACKOFF_MS_FIRST.saturating_mul(2_u64.saturating_pow(attempts)).min(BACKOFF_MS_MAX);
     Failure { attempts: attempts.saturating_add(1), since, answer: answer.clone(), retry_at: now.plus_ms(backoff_ms), is_long }

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     alert::{self, Alert, Condition, Kind, Reason, Severity, Situation, Step},
+    device_protection::DeviceNames,
     excerpt::Excerpt,
     level::Level,
     nouns::{AlertId, ObjectRef},
@@ -33,6 +34,9 @@ pub struct Content {
     /// The conditions of the remedy's steps that could not work. From feature level 7 on.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unmet_conditions: Vec<Vec<Situation>>,
+    /// The devices with backups on the storage that the cause is about. From feature level 7 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub affected_devices: Option<DeviceNames>,
 }
 
 impl Content {

@@ -98,6 +98,8 @@ pub(crate) struct ArchiveIndex {
     awaiting_receipt: OrdSet<(ServerId, ArchiveId)>,
     /// Mirrors, except those that are being deleted.
     mirrors: OrdSet<(DeviceId, ArchiveId)>,
+    /// Lost archives, except mirrors.
+    lost: OrdSet<(DeviceId, ArchiveId)>,
     /// Archives that are mirrors, or have a link, a pending repair or a promotion.
     with_mirroring: OrdSet<ArchiveId>,
     /// Archives that may have been mirrors.
@@ -132,6 +134,11 @@ pub fn of_device(state: &State, device: DeviceId) -> impl Iterator<Item = &Archi
 /// The mirrors of a device's archives, except those that are being deleted.
 pub fn mirrors_of_device(state: &State, device: DeviceId) -> impl Iterator<Item = &Archive> {
     of_key(&state.tables.archive_index.mirrors, device).filter_map(|id| row(state, id))
+}
+
+/// The lost archives of a device, except mirrors.
+pub(crate) fn lost_of_device(state: &State, device: DeviceId) -> impl Iterator<Item = &Archive> {
+    of_key(&state.tables.archive_index.lost, device).filter_map(|id| row(state, id))
 }
 
 /// The archives that are mirrors, or have a link, a pending repair or a promotion.
@@ -266,6 +273,9 @@ impl ArchiveIndex {
             update.apply(&mut self.awaiting_link, (home.server, id));
         }
         if matches!(status, Status::Lost { .. }) {
+            if !archive.is_mirror() {
+                update.apply(&mut self.lost, (archive.device, id));
+            }
             return;
         }
         update.apply(&mut self.by_size, (home.store_point, size.bytes, id));

@@ -51,12 +51,11 @@ impl NounCommand for Command {
                 vec![Permission::DeviceRestore, Permission::StorePointRead],
                 Place::of_destination(state, issuance.destination),
             ),
+            Self::Repository { archive, command: repository::Command::RevokeCredential { credential } } => {
+                repository::required_to_revoke(state, *archive, *credential)
+            }
             Self::Repository {
-                command:
-                    repository::Command::RevokeCredential { .. }
-                    | repository::Command::SetQuota { .. }
-                    | repository::Command::ResumeCredentials,
-                ..
+                command: repository::Command::SetQuota { .. } | repository::Command::ResumeCredentials, ..
             } => Required::permission(Permission::DeviceEdit, Place::FLEET),
             Self::Purge { archive }
             | Self::Repository { archive, .. }

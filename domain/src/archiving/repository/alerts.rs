@@ -27,17 +27,24 @@ pub(crate) fn quota_status(state: &State, id: ArchiveId) -> AlertStatus {
     if !has_terms {
         return AlertStatus::Undetermined;
     }
-    status(state, id, |archive, repository| {
-        let (usage, terms) =
-            (repository.usage, repository.terms.as_ref().filter(|_| archive.status == Status::Active && !archive.is_mirror())?);
-        let objects_max = if state.level() >= Level::SEVENTH { OBJECTS_MAX } else { archive::OBJECTS_MAX };
-        match terms.quota {
-            Quota::Bytes(quota) if usage.bytes >= quota || usage.needed_quota > Some(quota) => Some(Reason::ArchiveFull),
-            _ if archive.size.objects >= objects_max - LOCKS_MAX => Some(Reason::ObjectLimit),
-            Quota::Bytes(quota) if is_near(usage.bytes, quota) => Some(Reason::QuotaNear),
-            _ => is_near(archive.size.objects, objects_max).then_some(Reason::ObjectLimitNear),
-        }
-    })
+    status(state, id, |archive, repository| shortage(state, archive, repository))
+}
+
+/// Whether the home refuses backups for the quota or for the limit of objects.
+pub(crate) fn is_full(state: &State, archive: &Archive, repository: &Repository) -> bool {
+    matches!(shortage(state, archive, repository), Some(Reason::ArchiveFull | Reason::ObjectLimit))
+}
+
+fn shortage(state: &State, archive: &Archive, repository: &Repository) -> Option<Reason> {
+    let usage = &repository.usage;
+    let terms = repository.terms.as_ref().filter(|_| archive.status == Status::Active && !archive.is_mirror())?;
+    let objects_max = if state.level() >= Level::SEVENTH { OBJECTS_MAX } else { archive::OBJECTS_MAX };
+    match terms.quota {
+        Quota::Bytes(quota) if usage.bytes >= quota || usage.needed_quota > Some(quota) => Some(Reason::ArchiveFull),
+        _ if archive.size.objects >= objects_max - LOCKS_MAX => Some(Reason::ObjectLimit),
+        Quota::Bytes(quota) if is_near(usage.bytes, quota) => Some(Reason::QuotaNear),
+        _ => is_near(archive.size.objects, objects_max).then_some(Reason::ObjectLimitNear),
+    }
 }
 
 pub(super) fn is_near(used: u64, limit: u64) -> bool {

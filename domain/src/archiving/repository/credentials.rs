@@ -115,7 +115,10 @@ pub(crate) fn issue(draft: &mut Draft<'_>, issuance: &Issuance) -> Outcome {
     let Issuance { ref holder, destination, archive: ref new_archive, access, secret } = *issuance;
     let (actor, now) = (draft.actor(), draft.now());
     // A credential does not expire, so the right to restore is not enough.
-    check_required(draft.state(), actor, &Required::permission(Permission::DeviceEdit, Place::FLEET))?;
+    let place = Place::of_destination(draft.state(), destination);
+    let can_add = access.can_add() || matches!(holder, Holder::NewDevice { .. });
+    let required = required_for(draft.state(), can_add, place);
+    check_required(draft.state(), actor, &required)?;
     let device = match holder {
         Holder::Device(device) => *device,
         Holder::NewDevice { guid, name, group } => device::add(draft, guid, name, *group)?,
@@ -176,6 +179,22 @@ pub(crate) fn issue(draft: &mut Draft<'_>, issuance: &Issuance) -> Outcome {
     files::record_issued(draft, id, &credential);
     refresh_terms(draft, id);
     Ok(if placed.is_some() { Reply::changed(id) } else { Reply::created(id) })
+}
+
+/// What it takes to issue or revoke a credential.
+fn required_for(state: &State, can_add: bool, place: Place) -> Required {
+    if state.level() < Level::SEVENTH {
+        return Required::permission(Permission::DeviceEdit, Place::FLEET);
+    }
+    Required::permission(if can_add { Permission::CredentialBackup } else { Permission::CredentialRestore }, place)
+}
+
+pub(crate) fn required_to_revoke(state: &State, id: ArchiveId, credential: u32) -> Required {
+    let can_add = find(state, id).is_some_and(|(_, repository)| {
+        let mut known = repository.credentials.iter().chain(repository.set_aside.iter().map(|kept| &kept.credential));
+        known.any(|known| known.id == credential && known.access.can_add())
+    });
+    required_for(state, can_add, state.place_of(id.into()))
 }
 
 /// The IDs of some valid credentials.

@@ -48,6 +48,21 @@ pub struct Usage {
     /// Objects that were deleted up to this time can have expired in another copy before this one got them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gap_until: Option<Timestamp>,
+    /// Set if the last snapshot does not count as a backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub doubt: Option<Doubt>,
+}
+
+/// `restic tag` and `restic rewrite --forget` store a snapshot, and then delete the one that it replaces. So a snapshot counts as a
+/// backup only when its run has ended without that.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Doubt {
+    /// The arrival of the last snapshot that the home takes for a backup.
+    pub last_backup: Option<Timestamp>,
+    /// `false` while the run has neither deleted a snapshot nor ended.
+    pub is_rewrite: bool,
 }
 
 /// How far the journal of a copy has come. A *run* is a series of changes by one process, and its numbers continue those of the
@@ -93,17 +108,32 @@ impl Usage {
         deletions_began: None,
         trash_snapshots: None,
         gap_until: None,
+        doubt: None,
     };
 
     /// What a ledger below feature level 7 can take.
     #[doc(hidden)]
     #[must_use]
     pub const fn at_sixth_level(self) -> Self {
-        Self { head: None, deletions_began: None, trash_snapshots: None, gap_until: None, ..self }
+        Self { head: None, deletions_began: None, trash_snapshots: None, gap_until: None, doubt: None, ..self }
     }
 
     pub(crate) const fn needs_seventh_level(&self) -> bool {
-        self.head.is_some() || self.deletions_began.is_some() || self.trash_snapshots.is_some() || self.gap_until.is_some()
+        self.head.is_some()
+            || self.deletions_began.is_some()
+            || self.trash_snapshots.is_some()
+            || self.gap_until.is_some()
+            || self.doubt.is_some()
+    }
+
+    pub(super) fn last_backup(&self) -> Option<Timestamp> {
+        self.doubt.map_or(self.last_snapshot, |doubt| doubt.last_backup)
+    }
+
+    /// A home forgets a rewrite when it restarts, and does not pass it on in a move.
+    pub(super) fn has_other_backup_than(&self, former: &Self) -> bool {
+        let is_known_rewrite = former.doubt.is_some_and(|doubt| doubt.is_rewrite) && self.last_backup() == former.last_snapshot;
+        self.last_backup() != former.last_backup() && !is_known_rewrite
     }
 }
 

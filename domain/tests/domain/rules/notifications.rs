@@ -172,7 +172,7 @@ rules! {
         };
         let none = || std::iter::empty::<AlertSnapshot>().collect();
         let parents = vec![FIRST.into(), DESTINATION.into()];
-        let content = Content { topic: Topic::Firing, cause, parents, covered: none(), others: none(), base_url: None, unmet_conditions: Vec::new() };
+        let content = Content { topic: Topic::Firing, cause, parents, covered: none(), others: none(), base_url: None, unmet_conditions: Vec::new(), affected_devices: None };
         let message = Box::new(Message { channel: CHANNEL, recipients: Vec::new(), content, alerts: vec![AlertId(1)] });
         let (notification, key) = (NotificationId(1), format!("{}-1-1", "01".repeat(16)));
         let enqueued = notification::Event::Enqueued { notification, key, message };

@@ -18,7 +18,7 @@ pub(super) fn body(state: &State, key: &str, content: Option<&Content>) -> Value
         .steps()
         .map(|step| json!({ "text": step.text, "command": step.command_with(cause.subject, &content.parents) }))
         .collect();
-    json!({
+    let mut body = json!({
         "type": format!("alert.{}", content.topic.code()),
         "id": key,
         "cluster": cluster_id(state),
@@ -30,7 +30,11 @@ pub(super) fn body(state: &State, key: &str, content: Option<&Content>) -> Value
             "covered": alerts(content, &content.covered),
             "others": alerts(content, &content.others),
         },
-    })
+    });
+    if let Some(devices) = &content.affected_devices {
+        body["data"]["affected_devices"] = json!(devices);
+    }
+    body
 }
 
 pub(super) fn without_data(kind: &str, state: &State, key: &str) -> Value {

@@ -15,7 +15,7 @@ use super::{
 
 pub(super) fn notification(state: &State, content: &Content) -> Document {
     let (alert, entry) = (&content.cause, content.cause.kind.entry());
-    let mut blocks = vec![Block::Paragraph(alert.text.clone()), Block::List(facts(alert))];
+    let mut blocks = vec![Block::Paragraph(alert.text.clone()), Block::List(facts(content))];
     blocks.extend(link(content, alert.id).map(Block::Link));
     for (heading, alerts) in lists(content) {
         blocks.extend([Block::Heading(heading), Block::List(list(alerts, usize::MAX))]);
@@ -47,6 +47,6 @@ pub(super) fn test(state: &State, channel: &Channel) -> Document {
     Document { subject: TEST_TITLE.into(), blocks: vec![Block::Paragraph(test_text(channel)), footer(state)] }
 }
 
-fn footer(state: &State) -> Block {
+pub(super) fn footer(state: &State) -> Block {
     Block::Paragraph(format!("Sent by Bursar cluster {}.", cluster_id(state)))
 }

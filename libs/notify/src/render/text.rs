@@ -28,7 +28,7 @@ pub(super) struct Brief {
 
 impl Brief {
     pub(super) fn of(content: &Content) -> Self {
-        let mut lines = facts(&content.cause);
+        let mut lines = facts(content);
         for (heading, alerts) in lists(content) {
             lines.push(format!("{heading}:"));
             lines.extend(list(alerts, BRIEF_LISTED_MAX).iter().map(|item| format!("• {item}")));
@@ -78,13 +78,15 @@ pub(super) fn summary(alert: &AlertSnapshot) -> String {
     }
 }
 
-pub(super) fn facts(alert: &AlertSnapshot) -> Vec<String> {
+pub(super) fn facts(content: &Content) -> Vec<String> {
+    let alert = &content.cause;
     let mut facts = vec![
         format!("Alert: {} ({})", alert.id.0, alert.kind.entry().name),
         format!("Severity: {}", alert.severity),
         format!("Reason: {}", alert.reason),
     ];
     facts.extend(alert.location.parts().map(|(name, value)| format!("{}{}: {value}", name[..1].to_uppercase(), &name[1..])));
+    facts.extend(content.affected_devices.iter().map(|devices| format!("Devices with backups there: {devices}")));
     facts.push(without_names(format_args!("Since: {}", alert.condition.since())));
     if let Condition::Resolved { at, .. } = alert.condition {
         facts.push(without_names(format_args!("Resolved: {at}")));

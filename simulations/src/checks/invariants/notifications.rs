@@ -10,7 +10,7 @@ use bursar_domain::{
     AlertId, ChannelId, Event, NotificationId, ObjectRef, Record, State, Timestamp,
     alert::{Alert, Condition, Kind},
     alert_settings,
-    channel::Channel,
+    channel::{self, Channel},
     notification::{self, AttemptResult, Status, Topic},
 };
 
@@ -18,6 +18,8 @@ use super::{InvariantViolation, Journals, broken};
 use crate::system::receivers::Attempts;
 
 const NAME: &str = "notifications-arrive";
+/// In the keys of weekly reports, which do not pass through the outbox.
+const REPORT: &str = "-report-";
 
 /// The messages according to the journal.
 #[derive(Debug, Default)]
@@ -49,6 +51,11 @@ impl Notifications {
     }
 
     fn check_record(&mut self, record: &Record, attempts: &Attempts) -> Result<(), String> {
+        if let Event::Channel(channel::Event::ReportSent { channel }) = record.event
+            && !attempts.arrived.iter().chain(&attempts.refused).any(|key| key.contains(&format!("{REPORT}{}-", channel.0)))
+        {
+            return Err(format!("revision {} records a weekly report that no receiver has got", record.revision));
+        }
         let Event::Notification(event) = &record.event else { return Ok(()) };
         let revision = record.revision;
         match event {
@@ -79,7 +86,7 @@ impl Notifications {
     /// Checks a fleet that had a leader and working channels for some time. `now` is the correct time.
     pub(super) fn check_final(&self, state: &State, attempts: &Attempts, now: Timestamp) -> Result<(), InvariantViolation> {
         let was_enqueued = |sent: &String| self.keys.values().chain(&self.former_keys).any(|key| key == sent);
-        if let Some(key) = attempts.contents.keys().find(|sent| !was_enqueued(sent)) {
+        if let Some(key) = attempts.contents.keys().find(|sent| !was_enqueued(sent) && !sent.contains(REPORT)) {
             return Err(broken(NAME, format!("a message with the key {key} was sent, but never enqueued")));
         }
         // The receivers refuse no single recipient, so all must have got a mail, unless the rest of it was refused.
@@ -96,6 +103,9 @@ impl Notifications {
                 let (attempts, failure) = (row.attempts, &channel.failure);
                 let detail = format!("{} of {} is pending after {attempts} attempts, failure: {failure:?}", row.id, channel.id);
                 return Err(broken(NAME, detail));
+            }
+            if let Some(report) = channel.weekly_report.as_ref().filter(|report| report.sent_at.is_none()) {
+                return Err(broken(NAME, format!("the first weekly report of {} is not sent: {:?}", channel.id, report.failure)));
             }
             if let Some(alert) = state.alerts().iter().find(|alert| self.is_due(state, channel, alert, now)) {
                 let last = self.last_messages.get(&(channel.id, alert.id));

@@ -8,6 +8,7 @@ use bursar_domain::State;
 use bursar_domain::archive::Location;
 use bursar_domain::archive_move::{Cleanup, Stage};
 use bursar_net::Volumes;
+use bursar_wire::device_protection::ProtectionState;
 use tokio::time::Instant;
 
 use super::{POLL_INTERVAL, Production, carry_out};
@@ -24,6 +25,8 @@ use crate::workload::OperationOutcome;
 pub(super) const FINISHED_WITHIN: Duration = Duration::from_secs(900);
 /// The time that an operator gives the fleet to repair damage by itself.
 const VERIFIED_AFTER: Duration = Duration::from_secs(30);
+/// The time in which a device that cannot back up must be shown so.
+const SHOWN_WITHIN: Duration = Duration::from_secs(60);
 
 impl Production {
     /// Sets quotas and short periods, and enrolls the devices.
@@ -80,6 +83,32 @@ impl Production {
             }
         }
         Ok(())
+    }
+
+    /// `protection-is-true`: without faults, a device that is shown as able to back up does so within a minute, or is shown otherwise.
+    pub(super) async fn check_protection(&self, simulation: &Simulation) -> Result<(), InvariantViolation> {
+        let repositories = self.workload().backups().repositories.len();
+        for client in (0..).take(repositories) {
+            let deadline = Instant::now() + SHOWN_WITHIN;
+            for subject in 1.. {
+                let backup = Operation { at_ms: simulation.plan.duration_ms, client, action: Action::BackUp, subject };
+                let outcome = self.checking(simulation, carry_out(&self.worker(client), simulation, backup)).await?;
+                let operator = self.special_worker(simulation, REPOSITORY_OPERATOR);
+                let read = async { operator.lock().await.shown_protection(client as usize).await };
+                let shown = self.checking(simulation, read).await?;
+                if outcome == OperationOutcome::Done || shown.is_some_and(|state| state <= ProtectionState::LockedOut) {
+                    break;
+                }
+                if Instant::now() >= deadline {
+                    let detail =
+                        format_args!("the backup of repository {client} is {outcome}, but its device is shown as {shown:?}");
+                    return Err(InvariantViolation::new("protection-is-true", detail));
+                }
+                self.check_during(simulation, SHOWN_WITHIN / 10).await?;
+            }
+        }
+        // The mirrors must get these backups too.
+        if repositories > 0 { self.wait_for_moves(simulation).await } else { Ok(()) }
     }
 
     /// Damages an object in its home, if a leftover that is not yet being deleted has it too.

@@ -44,6 +44,7 @@ pub(crate) struct Session {
     pub(crate) arriving_points: Vec<RestorePoint>,
     pub(super) recent_puts: RecentPuts,
     pub(super) runs: Runs,
+    pub(super) rewrites: super::rewrites::Rewrites,
     pub(super) healing: super::healing::RepairTracker,
 }
 

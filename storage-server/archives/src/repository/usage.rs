@@ -17,7 +17,7 @@ impl Catalogue {
     /// what restore points need.
     pub(crate) fn usage(&self, expiry: &Expiry, accepted_until: Timestamp, complete_from: Timestamp) -> Usage {
         let snapshots = self.of_kind(ObjectKind::Snapshots).map(Object::arrived).collect();
-        let last_snapshot = self.visible(ObjectKind::Snapshots).map(Object::arrived).max();
+        let last_snapshot = self.last_visible_snapshot();
         let received_bytes = last_snapshot.map_or(0, |last| self.timeline().bytes_of_backup(last, &snapshots));
         let is_only_in_trash =
             |snapshot: &Object<'_>| !snapshot.is_in_any(&expiry.points) && self.find(snapshot.key(), None).is_none();
@@ -39,7 +39,12 @@ impl Catalogue {
             deletions_began: mass_deletions.began,
             trash_snapshots: (trash_snapshots > 0).then_some(trash_snapshots),
             gap_until: None,
+            doubt: None,
         }
+    }
+
+    pub(super) fn last_visible_snapshot(&self) -> Option<Timestamp> {
+        self.visible(ObjectKind::Snapshots).map(Object::arrived).max()
     }
 
     /// Checks the end of each day's deletions. The times are on the disk, so a restart or a move hides nothing.

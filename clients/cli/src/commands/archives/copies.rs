@@ -4,7 +4,7 @@ use bursar_wire::{
     archives::{Archive, ArchiveLocation},
     client::Change,
     device_groups::DeviceGroup,
-    devices::Device,
+    device_protection::DeviceDetails,
     moves::{Move, MoveReason, MoveStage},
     page::DryRun,
     sizes,
@@ -142,7 +142,7 @@ impl Adopt {
         let store_point = session.find_optional::<StorePoint>(self.store_point.as_deref()).await?;
         let request = AdoptCopy {
             directory: self.directory.as_deref().map(last_component).unwrap_or_default().to_ascii_lowercase(),
-            device: session.find_optional::<Device>(self.device.as_deref()).await?,
+            device: session.find_optional::<DeviceDetails>(self.device.as_deref()).await?,
             device_group: session.find_optional::<DeviceGroup>(self.group.as_deref()).await?,
         };
         if self.all {

@@ -19,7 +19,7 @@ use bursar_protocol::ObjectKind;
 use bursar_wire::{
     archives::Archive,
     client::Change,
-    devices::Device,
+    device_protection::DeviceDetails,
     repositories::{CredentialAccess, CredentialList, IssuedCredential, RequestCredential},
     sizes,
     wording::counted,
@@ -146,7 +146,7 @@ impl ImportCredential {
             at: None,
             mirror: false,
         };
-        let path = format!("{}/{}/credentials", Device::PATH, archive.device);
+        let path = format!("{}/{}/credentials", DeviceDetails::PATH, archive.device);
         let issued: IssuedCredential = session.client.post(&path, &request, Change::default()).await?.json()?;
         if let Some((record, directory)) = record.as_ref().zip(config.map(import_directory)) {
             let text = format!("{} {}", issued.credential.id, issued.credential.issued_at);

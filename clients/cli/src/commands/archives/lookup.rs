@@ -4,7 +4,7 @@ use bursar_domain::ArchiveGuid;
 use bursar_wire::{
     archives::{Archive, ArchiveState},
     destinations::Destination,
-    devices::Device,
+    device_protection::DeviceDetails,
 };
 use clap::Args;
 
@@ -95,7 +95,7 @@ impl ArchiveReference {
             return Ok(if wants_mirrors { Vec::new() } else { session.find_by_id(version, key).await?.into_iter().collect() });
         }
         let device = self.archive.strip_prefix("device:").unwrap_or(&self.archive);
-        match session.find_in::<Device>(version, device).await {
+        match session.find_in::<DeviceDetails>(version, device).await {
             Ok(device) => list(format!("device={}", device.id)).await,
             Err(failure) if failure.exit == Exit::NotFound => Ok(Vec::new()),
             // Devices belong to the whole fleet, but the users of a site see the names on its archives.
@@ -131,7 +131,11 @@ pub(crate) fn mirror_filter(condition: Option<&str>) -> String {
     condition.map_or_else(|| "is_mirror=true".to_owned(), |condition| format!("is_mirror=true,{condition}"))
 }
 
-async fn matching_mirrors(session: &Session<'_>, version: &VersionOptions, condition: &str) -> Result<Vec<Archive>, Failure> {
+pub(crate) async fn matching_mirrors(
+    session: &Session<'_>,
+    version: &VersionOptions,
+    condition: &str,
+) -> Result<Vec<Archive>, Failure> {
     match matching(session, version, mirror_filter(Some(condition))).await {
         // Nodes of older releases have no mirrors, and refuse the filter.
         Err(failure) if failure.exit == Exit::Usage => Ok(Vec::new()),

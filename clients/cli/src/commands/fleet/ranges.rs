@@ -40,7 +40,7 @@ pub(super) fn check(part: Part, given: &Value) -> Result<(), FieldError> {
             let lag_limit_seconds = Some(number("lag_limit_seconds", 1));
             SetMirror { target: 0, rate_bytes_per_second, window: None, lag_limit_seconds }.settings()?.check_ranges()
         }
-        Part::Object | Part::TrashLock => Ok(()),
+        Part::Object | Part::TrashLock | Part::WeeklyReport => Ok(()),
     };
     match checked {
         Err(Rejection::InvalidField { field, fault }) => Err(FieldError::new(format!("/{field}"), fault.to_string())),

@@ -28,6 +28,7 @@ pub(super) enum Part {
     RestorePoints,
     ArchivePolicy,
     BackupPolicy,
+    WeeklyReport,
     /// After the periods that it protects.
     TrashLock,
     Mirror,
@@ -123,6 +124,7 @@ impl Part {
             Self::RestorePoints => "/restore-points",
             Self::ArchivePolicy => "/archive-policy",
             Self::BackupPolicy => "/backup-policy",
+            Self::WeeklyReport => "/weekly-report",
             Self::TrashLock => "/trash-lock",
             Self::Mirror => "/mirror",
         }
@@ -236,6 +238,7 @@ const CHANNEL: &[Key] = &[
     Key::new("from", "/from", Form::Mailbox).shown_at("/mail/from"),
     Key::new("to", "/addresses", Form::Mailboxes).shown_at("/mail/addresses"),
     Key::new("roles", "/roles", Form::References(Kind::Role)).shown_at("/mail/roles"),
+    Key::new("weekly-report", "/enabled", Form::Switch).of(Part::WeeklyReport),
     Key::new("format", "/format", Form::Word(bursar_wire::channels::WebhookFormat::NAMES)).rule(Rule::Receiver),
     Key::new("heartbeat", "/heartbeat_seconds", Form::Seconds),
     Key::new("server-ca", "/ca_certificate", Form::Certificates).rule(Rule::Receiver),

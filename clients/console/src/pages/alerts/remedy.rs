@@ -50,7 +50,8 @@ pub(super) fn section(remedy: &AlertRemedy) -> Section {
 fn status(status: CheckedStepStatus) -> Cell {
     match status {
         CheckedStepStatus::Passed => Cell::status(Tone::Good, "Passed"),
-        CheckedStepStatus::Failed => Cell::status(Tone::Bad, "Failed"),
+        // The check has failed, not the step.
+        CheckedStepStatus::Failed => Cell::status(Tone::Warning, "To do"),
         CheckedStepStatus::Unknown => Cell::status(Tone::Neutral, "Unknown"),
         CheckedStepStatus::Manual => Cell::status(Tone::Neutral, "Manual"),
     }

@@ -59,6 +59,18 @@ pub(super) async fn test(context: &Context) -> Result<Dialog> {
         .then_show(test_result))
 }
 
+pub(super) async fn weekly_report(context: &Context) -> Result<Dialog> {
+    let channel = read(context).await?;
+    let path = format!("channels/{}/weekly-report", channel.id);
+    let bursar_wire::report::WeeklyReport { enabled, .. } = context.read(path.clone()).await?;
+    let verb = if enabled { "Stop" } else { "Send" };
+    Ok(Dialog::new(format!("{verb} the weekly report of channel “{}”", channel.name), Method::PUT, path, page(&channel))
+        .description("It goes to the recipients that get the alerts of the whole fleet: at once, and then each Monday.")
+        .argument(channel.id)
+        .argument(if enabled { "off" } else { "on" })
+        .body(json!({ "enabled": !enabled })))
+}
+
 pub(super) async fn remove(context: &Context) -> Result<Dialog> {
     let channel = read(context).await?;
     let discarded = (channel.pending > 0).then(|| format!("This discards {}.", count(channel.pending, "pending message")));

@@ -2,7 +2,7 @@
 
 use bursar_wire::{
     backup_days::{BackupDay, BackupDays, DeviceDays},
-    devices::Device,
+    device_protection::DeviceDetails,
 };
 
 use crate::{
@@ -19,7 +19,7 @@ pub(super) struct Strips(Vec<DeviceDays>);
 
 impl Strips {
     /// There are none for the past, and for an export, which can have any number of devices.
-    pub(super) async fn of(context: &Context, devices: &[Device]) -> Result<Self> {
+    pub(super) async fn of(context: &Context, devices: &[DeviceDetails]) -> Result<Self> {
         if devices.is_empty() || context.as_of().is_some() || context.exported_section().is_some() {
             return Ok(Self::default());
         }
@@ -33,7 +33,7 @@ impl Strips {
     }
 
     /// The strip of a device, and the same in words.
-    pub(super) fn find(&self, device: &Device) -> Option<(Cell, String)> {
+    pub(super) fn find(&self, device: &DeviceDetails) -> Option<(Cell, String)> {
         let days = &self.0.iter().find(|it| it.device == device.id)?.days;
         let number = |wanted| days.iter().filter(|day| **day == wanted).count() as u64;
         let (backed_up, missed) = (number(BackupDay::BackedUp), number(BackupDay::NoBackup));

@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 
 use bursar_wire::{
     archives::ArchiveLocation,
-    fleet_map::{DETAILED_SERVERS_MAX, MapDestination, MapItem, MapServer, MapState},
+    fleet_map::{DETAILED_SERVERS_MAX, MapDestination, MapItem, MapServer, MapState, UnreachableMirrors},
     moves::Move,
     sizes,
 };
@@ -31,22 +31,22 @@ const MOVE_ROOM: usize = 25;
 
 pub(super) struct Painter<'m> {
     moves: &'m [Move],
+    unreachable: &'m [UnreachableMirrors],
     room: usize,
 }
 
 impl<'m> Painter<'m> {
-    pub(super) const fn new(moves: &'m [Move]) -> Self {
-        Self { moves, room: ROOM }
+    pub(super) const fn new(moves: &'m [Move], unreachable: &'m [UnreachableMirrors]) -> Self {
+        Self { moves, unreachable, room: ROOM }
     }
 
     pub(super) fn destination(&mut self, MapDestination { destination, mirror, servers, .. }: &MapDestination) -> Place {
         let mut place = place("destination", destination);
         place.summary = Space::of_sum(destination.space).map(Space::summary).unwrap_or_default();
-        place.notes.extend(
-            mirror
-                .as_ref()
-                .map(|mirror| Cell::text("Mirrored to").and(&mirror.target).and(protection::summary_of_mirrors(mirror.archives))),
-        );
+        let unreachable = self.unreachable.iter().find(|row| row.destination == destination.id).map_or(0, |row| row.archives);
+        place.notes.extend(mirror.as_ref().map(|mirror| {
+            Cell::text("Mirrored to").and(&mirror.target).and(protection::summary_of_mirrors(mirror.archives, unreachable))
+        }));
         if servers.is_empty() {
             place.summary = Cell::muted("No servers");
         } else if servers.len() <= DETAILED_SERVERS_MAX && self.take(servers.len() * BOX_ROOM) {
@@ -176,7 +176,7 @@ mod tests {
     #[test]
     fn detail_shrinks_with_the_number_of_servers_but_faults_stay() {
         let detail = |servers, offline| {
-            let place = Painter::new(&[]).destination(&destination(servers, offline));
+            let place = Painter::new(&[], &[]).destination(&destination(servers, offline));
             (place.parts.len(), place.tiles.len(), place.notes.len())
         };
         assert_eq!([detail(8, 1), detail(500, 2), detail(5_000, 100)], [(8, 0, 0), (0, 500, 3), (0, 0, 5)]);

@@ -6,7 +6,7 @@ use bursar_domain::Permission;
 use bursar_wire::{
     alerts::{Alert, AlertSeverity},
     page::Page,
-    status::{Grade, Status},
+    status::{Check, Grade, Status},
 };
 
 use crate::{
@@ -21,10 +21,11 @@ use crate::{
 };
 
 const PROBLEMS_MAX: usize = 4;
+const CHECKS_MAX: usize = 2;
 /// A list takes one condition, so the critical alerts are selected from this many that need attention.
 const ALERTS_SEARCHED: u32 = 250;
 
-/// A check of the authority, or an alert.
+/// An alert that needs attention.
 struct Problem {
     tone: Tone,
     row: Row,
@@ -35,25 +36,29 @@ pub(super) async fn card(context: &Context) -> Result<Option<Section>> {
     if status.is_none() && !context.can(Permission::AlertRead) {
         return Ok(None);
     }
-    let checks = status.iter().flat_map(|status| &status.checks).map(|check| {
-        let tone = frame::tone(check.severity);
-        Problem { tone, row: (Cell::link(authority::PAGE, &check.summary), Cell::status(tone, "Authority")) }
-    });
-    let mut problems: Vec<_> = checks.collect();
-    let listed = needing_attention(context).await?;
+    let mut problems = needing_attention(context).await?;
     let counted = status.map_or(0, |status| status.counts.alerts_critical + status.counts.alerts_warning);
-    let total = problems.len() as u64 + counted.max(listed.len() as u64);
-    problems.extend(listed);
+    let total = counted.max(problems.len() as u64);
     problems.sort_by_key(|problem| Reverse(problem.tone == Tone::Bad));
-    let is_critical = problems.iter().any(|it| it.tone == Tone::Bad) || status.is_some_and(|it| it.counts.alerts_critical > 0);
+    let is_critical = problems.iter().any(|it| it.tone == Tone::Bad)
+        || status.is_some_and(|it| it.counts.alerts_critical > 0 || it.health == Grade::Err);
 
     problems.truncate(if total > PROBLEMS_MAX as u64 { PROBLEMS_MAX - 1 } else { PROBLEMS_MAX });
     let omitted = total - problems.len() as u64;
     let more = (omitted > 0).then(|| (Cell::link(alerts::needing_attention(), format!("{omitted} more")), Cell::default()));
     let (tone, verdict) = verdict(context, total, is_critical);
     let card = Section::card("health", "Health", (tone, Cell::text(verdict)));
-    let problems = problems.into_iter().map(|problem| problem.row).chain(more);
+    let problems = problems.into_iter().map(|problem| problem.row).chain(more).chain(status.into_iter().flat_map(checks));
     Ok(Some(card.rows(problems.chain(status.into_iter().flat_map(|status| machines(context, status))))))
+}
+
+/// The worst checks of the authority. They are not counted, because most of them also have an alert.
+fn checks(status: &Status) -> Vec<Row> {
+    let mut checks: Vec<_> = status.checks.iter().collect();
+    checks.sort_by_key(|check| Reverse(check.severity));
+    let row =
+        |check: &Check| (Cell::link(authority::PAGE, &check.summary), Cell::status(frame::tone(check.severity), "Authority"));
+    checks.into_iter().take(CHECKS_MAX).map(row).collect()
 }
 
 async fn needing_attention(context: &Context) -> Result<Vec<Problem>> {
@@ -78,7 +83,10 @@ fn verdict(context: &Context, problems: u64, is_critical: bool) -> (Tone, String
     let is_partial = status.is_some_and(|status| status.partial_counts);
     match problems {
         _ if !context.has_quorum => (Tone::Bad, "No quorum: this page may be out of date".to_owned()),
-        1.. => (if is_critical { Tone::Bad } else { Tone::Warning }, count(problems, "problem")),
+        1.. => (if is_critical { Tone::Bad } else { Tone::Warning }, count(problems, "alert")),
+        0 if let Some(health @ (Grade::Warn | Grade::Err)) = status.map(|status| status.health) => {
+            (frame::tone(health), format!("Authority {}", health.as_str()))
+        }
         0 if counts.alerts_acknowledged > 0 => {
             (Tone::Warning, format!("{} still firing", count(counts.alerts_acknowledged, "acknowledged alert")))
         }

@@ -8,7 +8,7 @@ use bursar_wire::{
     repositories::{Credential, CredentialList},
 };
 use hyper::Method;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::device_files;
 use crate::{
@@ -24,14 +24,18 @@ use crate::{
 };
 
 pub(in crate::pages) const ADD_DEVICE: Action = Action::new("add-device", "Add device", |context| Box::pin(add_device(context)))
-    .needs(Permission::DeviceEdit)
+    .needs(Permission::CredentialBackup)
     .covers(&[("add_device", "device add")]);
 /// Its parameter `id` is the device.
 pub(in crate::pages) const ISSUE: Action = Action::new("issue-credential", "Add credential", |context| Box::pin(issue(context)))
-    .needs(Permission::DeviceEdit)
+    .needs(Permission::CredentialBackup)
+    .covers(&[("issue_credential", "credential add")]);
+/// Its parameter `id` is the device.
+pub(in crate::pages) const RESTORE: Action = Action::new("restore-device", "Restore", |context| Box::pin(restore(context)))
+    .needs(Permission::CredentialRestore)
     .covers(&[("issue_credential", "credential add")]);
 pub(super) const REVOKE: Action = Action::new("revoke-credential", "Revoke credential", |context| Box::pin(revoke(context)))
-    .needs(Permission::DeviceEdit)
+    .needs(Permission::CredentialRestore)
     .covers(&[("revoke_credential", "credential revoke")]);
 pub(super) const RESUME: Action = Action::new("resume-credentials", "Resume", |context| Box::pin(resume(context)))
     .needs(Permission::DeviceEdit)
@@ -56,6 +60,7 @@ pub(in crate::pages) async fn section(context: &Context, archive: &Archive) -> R
     let section = Section::new("credentials", "Credentials")
         .notice(Tone::Bad, credentials.needs_credential.then_some("The device is locked out until it uses a new credential."))
         .notice(Tone::Bad, credentials.is_lost.then_some("The device is locked out, because the repository is lost."))
+        .button(RESTORE.on(archive.device))
         .button(ISSUE.on(archive.device))
         .button_if(credentials.has_suspended(), RESUME.on(archive.id))
         .button_if(!credentials.items.is_empty(), REVOKE.on(archive.id));
@@ -75,8 +80,10 @@ async fn resume(context: &Context) -> Result<Dialog> {
 }
 
 async fn add_device(context: &Context) -> Result<Dialog> {
-    let groups = device_groups::choices(context).await?;
-    Ok(Dialog::new("Add a device that backs up with restic", Method::POST, "devices", "/devices")
+    let can_read_devices = context.can(Permission::DeviceRead);
+    let groups = if can_read_devices { device_groups::choices(context).await? } else { Vec::new() };
+    let page = if can_read_devices { "/devices" } else { LIST };
+    Ok(Dialog::new("Add a device that backs up with restic", Method::POST, "devices", page)
         .description("Creates the device, its archive and a credential. The device needs only restic.")
         .field(Field::text("/name", "Name").required().positional())
         .field(destination_field(context).await?)
@@ -88,26 +95,72 @@ async fn add_device(context: &Context) -> Result<Dialog> {
         .then_show(device_files::show))
 }
 
+/// The device of a dialog, as far as the user may know it.
+struct Holder {
+    id: u64,
+    name: String,
+    /// Those that the user may see.
+    archives: Vec<Archive>,
+    /// The page behind the dialog.
+    page: String,
+}
+
+impl Holder {
+    async fn read(context: &Context) -> Result<Self> {
+        let id = context.id()?;
+        let archives: Vec<Archive> = context.first(Permission::StorePointRead, "archives", &format!("device={id}")).await?;
+        if let Some(archive) = archives.first().filter(|_| !context.can(Permission::DeviceRead)) {
+            let name = archive.device_name.clone().unwrap_or_default();
+            return Ok(Self { id, name, page: format!("{LIST}/{}", archive.id), archives });
+        }
+        let Device { name, .. } = context.read(format!("devices/{id}")).await?;
+        Ok(Self { id, name, archives, page: format!("/devices/{id}") })
+    }
+
+    fn dialog(&self, verb: &str) -> Dialog {
+        let Self { id, name, page, .. } = self;
+        Dialog::new(format!("{verb} device “{name}”"), Method::POST, format!("devices/{id}/credentials"), page.clone())
+            .argument(id)
+            .options(&["--out", "DIRECTORY"])
+            .adjust(device_files::keep_choices)
+            .then_show(device_files::show)
+    }
+}
+
 async fn issue(context: &Context) -> Result<Dialog> {
-    let Device { id, name, .. } = context.read(format!("devices/{}", context.id()?)).await?;
     let mirror = Field::switch("/mirror", "For the mirror of the archive").help("It needs the access Restore.");
     let at = Field::time("/at", "As of").help("Shows the repository as it was at this time. It needs the access Restore.");
-    Ok(Dialog::new(
-        format!("Add a credential for device “{name}”"),
-        Method::POST,
-        format!("devices/{id}/credentials"),
-        format!("/devices/{id}"),
-    )
-    .description("Its other credentials stay valid. The first one in a destination creates its restic repository there.")
-    .argument(id)
-    .field(destination_field(context).await?)
-    .field(access_field())
-    .field(mirror.fixed_arguments(&["--mirror"]).advanced())
-    .field(at.refused_as(&["outside_trash"]).option("--at"))
-    .fields(device_files::fields())
-    .options(&["--out", "DIRECTORY"])
-    .adjust(device_files::keep_choices)
-    .then_show(device_files::show))
+    Ok(Holder::read(context)
+        .await?
+        .dialog("Add a credential for")
+        .description("Its other credentials stay valid. The first one in a destination creates its restic repository there.")
+        .field(destination_field(context).await?)
+        .field(access_field())
+        .field(mirror.fixed_arguments(&["--mirror"]).advanced())
+        .field(at.refused_as(&["outside_trash"]).option("--at"))
+        .fields(device_files::fields()))
+}
+
+async fn restore(context: &Context) -> Result<Dialog> {
+    let holder = Holder::read(context).await?;
+    let repositories: Vec<_> = holder.archives.iter().filter(|archive| archive.repository.is_some()).collect();
+    let first = repositories.first().ok_or_else(|| Error::not_possible("This device has no restic repository."))?;
+    let choice = |archive: &&Archive| Choice::new(archive.destination, archive.destination_name.clone().unwrap_or_default());
+    let destination = Field::choice("/destination", "Destination", repositories.iter().map(choice).collect());
+    let mirror = Field::switch("/mirror", "From the mirror").help("Use it while the archive itself is unreachable.");
+    let at = Field::time("/at", "As of").help("Also shows the backups that were deleted after this time.");
+    Ok(holder
+        .dialog("Restore")
+        .submit("Get files for restic")
+        .description(
+            "Issues a credential that only reads. With it and the password of the repository, restic restores on any machine. \
+             Revoke the credential afterwards.",
+        )
+        .body(json!({ "access": "restore" }))
+        .options(&["--access", "restore"])
+        .field(destination.initial(first.destination).required().option("--destination"))
+        .field(mirror.initial(first.home_unreadable && first.mirror.is_some()).fixed_arguments(&["--mirror"]))
+        .field(at.refused_as(&["outside_trash"]).option("--at").advanced()))
 }
 
 async fn revoke(context: &Context) -> Result<Dialog> {

@@ -71,7 +71,8 @@ impl ArchiveStore {
         self.read_under(terms, |copy, terms| {
             let usage = copy.catalogue().usage(&copy.state().expiry(terms), terms.accepted_until, copy.state().horizon());
             let gap_until = copy.state().gap_until().filter(|until| *until > terms.trash_horizon);
-            Usage { head: copy.durable_head(), gap_until, needed_quota: copy.session.needed_quota, ..usage }
+            let doubt = copy.session.rewrites.doubt(usage.last_snapshot);
+            Usage { head: copy.durable_head(), gap_until, doubt, needed_quota: copy.session.needed_quota, ..usage }
         })
         .await
     }

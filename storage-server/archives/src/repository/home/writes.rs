@@ -166,6 +166,12 @@ impl Gate {
             self.store().note_usage(self.copy);
         }
         let stored = existing.unwrap_or_else(|| copy.new_file(key, &pass.terms, self.now()));
+        if key.kind == ObjectKind::Snapshots && existing.is_none() {
+            copy.with_session(|session, catalogue| {
+                let is_locked = session.runs.is_locked(catalogue, self.now());
+                session.rewrites.snapshot_stored(stored.arrived, catalogue.last_visible_snapshot(), is_locked);
+            });
+        }
         copy.commit_streamed(upload, stored.name(), pass.terms.fence)?;
         if key.kind == ObjectKind::Snapshots {
             copy.mark_restore_point(stored, &pass.terms, self.now())?;
@@ -246,12 +252,16 @@ impl Gate {
         if key.kind == ObjectKind::Locks {
             copy.remove(visible.into_iter().map(Stored::name).collect())?;
             copy.session.runs.lock_released(key.id);
+            copy.session.rewrites.lock_deleted();
             if !copy.catalogue().has_locks() {
                 copy.session.read_bytes.store(0, Ordering::Relaxed);
             }
             self.report_healing(copy, pass, key.kind);
             self.report_locks(copy);
             return Ok(());
+        }
+        if key.kind == ObjectKind::Snapshots {
+            copy.session.rewrites.snapshot_deleted(visible[0].arrived);
         }
         copy.session.has_deleted = true;
         copy.session.needed_quota = None;

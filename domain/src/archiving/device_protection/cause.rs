@@ -1,0 +1,197 @@
+//! What keeps a device from being protected, and what to do about it.
+
+use std::fmt;
+
+use crate::{
+    archive::{Archive, Damage},
+    nouns::{DeviceId, ServerId, StorePointId},
+    repository::{Healing, lockout},
+};
+
+use super::Grade;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause<'s> {
+    ArchiveLost {
+        has_mirror: bool,
+    },
+    Damage(&'s Damage),
+    Healing(Healing),
+    MassDeletion,
+    DataVanished,
+
+    ServerOffline(ServerId),
+    StorePointOffline(StorePointId),
+    StorePointFull(StorePointId),
+    InboundBackupOff(StorePointId),
+    Rebuilding,
+    RollingBack,
+    /// The URL on the device names this server. The home is another one.
+    AddressOffline(ServerId),
+
+    Files(lockout::Cause<'s>),
+    NoCredential,
+    SecretRevoked,
+    ArchiveFull,
+
+    NoArchive,
+    NoBackup,
+
+    BackupTooOld,
+    NoContact,
+
+    NotMirrored,
+    MirrorIncomplete,
+    MirrorUnreachable(StorePointId),
+    MirrorDamaged,
+    /// The lag has reached its limit, or the copying keeps failing.
+    MirrorBehind,
+    FailingBack,
+}
+
+impl Cause<'_> {
+    pub const fn grade(self) -> Grade {
+        match self {
+            Self::ArchiveLost { .. } | Self::Damage(_) | Self::Healing(_) | Self::MassDeletion | Self::DataVanished => {
+                Grade::Damaged
+            }
+            Self::ServerOffline(_)
+            | Self::StorePointOffline(_)
+            | Self::StorePointFull(_)
+            | Self::InboundBackupOff(_)
+            | Self::Rebuilding
+            | Self::RollingBack
+            | Self::AddressOffline(_) => Grade::Unreachable,
+            Self::Files(_) | Self::NoCredential | Self::SecretRevoked | Self::ArchiveFull => Grade::LockedOut,
+            Self::NoArchive | Self::NoBackup => Grade::NeverBackedUp,
+            Self::BackupTooOld | Self::NoContact => Grade::Overdue,
+            Self::NotMirrored
+            | Self::MirrorIncomplete
+            | Self::MirrorUnreachable(_)
+            | Self::MirrorDamaged
+            | Self::MirrorBehind
+            | Self::FailingBack => Grade::SingleCopy,
+        }
+    }
+
+    pub const fn code(self) -> &'static str {
+        match self {
+            Self::ArchiveLost { .. } => "archive_lost",
+            Self::Damage(_) => "archive_damaged",
+            Self::Healing(_) => "objects_lost",
+            Self::MassDeletion => "mass_deletion",
+            Self::DataVanished => "snapshots_vanished",
+            Self::ServerOffline(_) => "server_offline",
+            Self::StorePointOffline(_) => "store_point_offline",
+            Self::StorePointFull(_) => "store_point_full",
+            Self::InboundBackupOff(_) => "inbound_backup_off",
+            Self::Rebuilding => "rebuilding",
+            Self::RollingBack => "rolling_back",
+            Self::AddressOffline(_) => "address_offline",
+            Self::Files(cause) => cause.code(),
+            Self::NoCredential => "no_credential",
+            Self::SecretRevoked => "secret_revoked",
+            Self::ArchiveFull => "archive_full",
+            Self::NoArchive => "no_archive",
+            Self::NoBackup => "no_backup",
+            Self::BackupTooOld => "backup_too_old",
+            Self::NoContact => "no_contact",
+            Self::NotMirrored => "not_mirrored",
+            Self::MirrorIncomplete => "mirror_incomplete",
+            Self::MirrorUnreachable(_) => "mirror_unreachable",
+            Self::MirrorDamaged => "mirror_damaged",
+            Self::MirrorBehind => "mirror_behind",
+            Self::FailingBack => "failing_back",
+        }
+    }
+
+    pub(super) fn remedy(self, device: DeviceId, archive: Option<&Archive>) -> String {
+        let device = device.0;
+        let destination = archive.map_or(0, |archive| archive.destination.0);
+        let archive = archive.map_or(0, |archive| archive.id.0);
+        let alert = format!("Follow the remedy of its alert: `bursar alert list --filter subject=archive:{archive}`.");
+        let credential = format!("`bursar credential add id:{device} --destination id:{destination} --out DIRECTORY`");
+        let mirror = format!("`bursar protection --destination id:{destination}`");
+        match self {
+            Self::ArchiveLost { has_mirror: true } => format!("Promote its mirror: `bursar archive promote {archive}`."),
+            Self::ArchiveLost { has_mirror: false } => {
+                "Attach its disk again with `bursar store-point attach`. If the disk is gone, back up to a new archive."
+                    .to_owned()
+            }
+            Self::Damage(_) => format!("A mirror repairs damaged objects by itself. If the damage stays: {alert}"),
+            Self::Healing(_) | Self::MassDeletion | Self::DataVanished => alert,
+            Self::ServerOffline(server) => format!(
+                "Bring the server back: `bursar server show id:{}`. If it is lost, replace it, or promote the mirror.",
+                server.0
+            ),
+            Self::StorePointOffline(id) => format!(
+                "Bring the disk back: `bursar store-point show id:{}`. If it is lost, promote the mirror, if there is one.",
+                id.0
+            ),
+            Self::StorePointFull(id) => {
+                format!("Make room, or move the archive: `bursar store-point show id:{}`. Restores still work.", id.0)
+            }
+            Self::InboundBackupOff(id) => format!("Enable it: `bursar store-point edit id:{} --accepting-data on`.", id.0),
+            Self::Rebuilding | Self::RollingBack | Self::FailingBack => {
+                format!("Wait until it has ended: `bursar archive show {archive}`.")
+            }
+            Self::AddressOffline(server) => {
+                format!(
+                    "Bring the server back: `bursar server show id:{}`. Or give the device new files: {credential}.",
+                    server.0
+                )
+            }
+            Self::Files(cause) => cause.remedy().to_string().replace("DEVICE", &archive.to_string()),
+            Self::NoCredential => format!("Give the device new files: {credential}. If it is no longer in use, deactivate it."),
+            Self::SecretRevoked => format!("Run `bursar device replace-secret id:{device}`, and enroll the device again."),
+            Self::ArchiveFull => {
+                format!("Run `restic forget --prune` on the device, or raise the quota: `bursar archive quota {archive} SIZE`.")
+            }
+            Self::NoArchive => format!("Give it one: `bursar credential add id:{device} --destination NAME --out DIRECTORY`."),
+            Self::NoBackup => "Run a backup on the device, and read its output.".to_owned(),
+            Self::BackupTooOld | Self::NoContact => {
+                "Run a backup on the device, and read its output. If it is no longer in use, deactivate it.".to_owned()
+            }
+            Self::NotMirrored => {
+                format!("Mirror its destination to another one: `bursar destination edit id:{destination} --mirror-to NAME`.")
+            }
+            Self::MirrorUnreachable(id) => format!("Bring the store point back: `bursar store-point show id:{}`.", id.0),
+            Self::MirrorDamaged => format!("The home repairs the mirror by itself. If the damage stays, see {mirror}."),
+            Self::MirrorIncomplete | Self::MirrorBehind => format!("See what the copying waits for: {mirror}."),
+        }
+    }
+}
+
+impl fmt::Display for Cause<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::ArchiveLost { has_mirror: true } => f.write_str("its archive is lost, and only the mirror has the backups"),
+            Self::ArchiveLost { has_mirror: false } => f.write_str("its archive is lost"),
+            Self::Damage(damage) => write!(f, "its archive is damaged: {damage}"),
+            Self::Healing(healing) => healing.fmt(f),
+            Self::MassDeletion => f.write_str("most of its backups, or the last key, were deleted"),
+            Self::DataVanished => f.write_str("backup data has vanished from its server"),
+            Self::ServerOffline(server) => write!(f, "{server} is offline"),
+            Self::StorePointOffline(store_point) => write!(f, "{store_point:#} is offline"),
+            Self::StorePointFull(store_point) => write!(f, "{store_point:#} is full"),
+            Self::InboundBackupOff(store_point) => write!(f, "inbound backup is off on {store_point}"),
+            Self::Rebuilding => f.write_str("its archive is being rebuilt from the mirror"),
+            Self::RollingBack => f.write_str("its repository is being rolled back"),
+            Self::AddressOffline(server) => write!(f, "its URL names {server}, which is offline"),
+            Self::Files(cause) => cause.fmt(f),
+            Self::NoCredential => f.write_str("it has no credential that can back up"),
+            Self::SecretRevoked => f.write_str("its secret is revoked"),
+            Self::ArchiveFull => f.write_str("its archive has reached its quota, or the limit of objects"),
+            Self::NoArchive => f.write_str("it has no archive"),
+            Self::NoBackup => f.write_str("its archive has no backup"),
+            Self::BackupTooOld => f.write_str("its last backup is older than its group allows"),
+            Self::NoContact => f.write_str("its last check-in is older than its group allows for a backup"),
+            Self::NotMirrored => f.write_str("its destination has no mirror"),
+            Self::MirrorIncomplete => f.write_str("the first copy to its mirror has not finished"),
+            Self::MirrorUnreachable(store_point) => write!(f, "its mirror on {store_point} is unreachable"),
+            Self::MirrorDamaged => f.write_str("its mirror is damaged"),
+            Self::MirrorBehind => f.write_str("its mirror is behind"),
+            Self::FailingBack => f.write_str("its home is taking back the backups from its mirror"),
+        }
+    }
+}
