@@ -35,6 +35,8 @@ mod mirror_history;
 mod notification_history;
 #[path = "../tests/common/release_history.rs"]
 mod release_history;
+#[path = "../tests/common/report_history.rs"]
+mod report_history;
 #[path = "../tests/common/repository_history.rs"]
 mod repository_history;
 #[path = "../tests/common/retention_history.rs"]
@@ -61,8 +63,8 @@ use bursar_domain::{Actor, Command, Hash, Proposal, RequestId, Submission, Times
 use bursar_testing::Ledger;
 use corpus::{
     ADOPTION, ARCHIVES, BACKUPS, DEVICE_FILES, DEVICES, FAILBACK, FINALIZATION, FREE_SPACE, INTEGRATIONS, LOSSES, MIRRORS,
-    NOTIFICATIONS, RELEASES, REPOSITORIES, RETENTION, SAFEGUARDS, SERVER_TOKENS, SIGN_IN, SITES, UPGRADES, USERS, folder, joined,
-    summary,
+    NOTIFICATIONS, RELEASES, REPORTS, REPOSITORIES, RETENTION, SAFEGUARDS, SERVER_TOKENS, SIGN_IN, SITES, UPGRADES, USERS,
+    folder, joined, summary,
 };
 
 /// The time before the first command of a history.
@@ -98,6 +100,7 @@ fn main() -> io::Result<()> {
         (FAILBACK, SECOND_MS, failback_history::commands()),
         (SAFEGUARDS, SECOND_MS, safeguard_history::commands()),
         (SERVER_TOKENS, SECOND_MS, server_token_history::commands()),
+        (REPORTS, SECOND_MS, report_history::commands()),
     ];
     for ([proposed, journal, led_to], step_ms, commands) in histories {
         if [proposed, journal, led_to].iter().all(|file| !folder.join(file).exists()) {

@@ -119,7 +119,8 @@ fn find_started(arguments: &[&OsStr]) -> io::Result<Option<LockHolder>> {
 fn open(pid: Pid) -> io::Result<Option<LockHolder>> {
     match pidfd_open(pid, PidfdFlags::empty()) {
         Ok(process) => Ok(Some(LockHolder { pid: pid.as_raw_nonzero().get().unsigned_abs(), process })),
-        Err(Errno::SRCH) => Ok(None),
+        // The other two mean that the number now belongs to a thread.
+        Err(Errno::SRCH | Errno::NOENT | Errno::INVAL) => Ok(None),
         Err(error) => Err(error.into()),
     }
 }

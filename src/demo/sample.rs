@@ -61,6 +61,8 @@ impl Sample {
         let sample = Self { folder: demo.join("devices"), destination: first.id, mirror, has_restic };
         if verbose {
             eprintln!("{} the sample devices …", if has_restic { "backing up" } else { "adding" });
+        } else if !has_restic {
+            eprintln!("note: restic is not installed, so the sample devices have no backups");
         }
         let prepare = async |(name, bytes)| {
             if let Err(error) = sample.prepare(client, name, bytes).await {

@@ -72,6 +72,11 @@ def large_fleet(tmp_path_factory):
 
 
 @pytest.fixture
+def many_devices():
+    return int(os.environ.get("BURSAR_TEST_DEVICES") or pytest.skip("BURSAR_TEST_DEVICES is not set"))
+
+
+@pytest.fixture
 def any_fleet(request):
     """The fleet whose name is the parameter."""
     return request.getfixturevalue(request.param)

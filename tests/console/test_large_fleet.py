@@ -1,8 +1,12 @@
-"""Load times with many store points. Runs only if BURSAR_TEST_STORE_POINTS is set."""
+"""Load times in large fleets. Runs only if BURSAR_TEST_STORE_POINTS or BURSAR_TEST_DEVICES is set."""
 
+import concurrent.futures
 import statistics
 
+import contents
+import fleet as fleets
 import pytest
+import requests
 
 LOADS = 9
 PAGE_MS_MAX = 300
@@ -23,7 +27,31 @@ def test_store_points_open_quickly(large_fleet, open_console, capsys):
         console.menu(entry)
         links = console.page.locator("#menu a[aria-current], #tabs a").all()
         menu |= dict.fromkeys(link.get_attribute("href").removeprefix("/console") for link in links)
-    times = {path: [load_ms(console, path) for _ in range(LOADS)] for path in [*menu, "/search?q=disk"]}
+    assert_open_quickly(console, [*menu, "/search?q=disk"], capsys)
+
+
+@pytest.mark.timeout(0)
+def test_devices_open_quickly_and_add_no_metrics(many_devices, tmp_path, open_console, capsys):
+    with fleets.demo(tmp_path) as fleet:
+
+        def add(number):
+            fleet.post("devices", name=f"laptop-{number}", destination=contents.MAIN)
+
+        def series():
+            lines = requests.get(f"{fleet.node.url}/metrics", timeout=60).text.splitlines()
+            return [line for line in lines if not line.startswith(("#", "bursar_http_", "bursar_raft_"))]
+
+        add(0)
+        before = len(series())
+        with concurrent.futures.ThreadPoolExecutor(32) as pool:
+            list(pool.map(add, range(1, many_devices)))
+        assert f'bursar_devices{{state="never_backed_up"}} {many_devices}' in series()
+        assert len(series()) == before
+        assert_open_quickly(open_console(fleet), ["/", "/devices", "/devices?filter=state=overdue"], capsys)
+
+
+def assert_open_quickly(console, paths, capsys):
+    times = {path: [load_ms(console, path) for _ in range(LOADS)] for path in paths}
     with capsys.disabled():
         print(f"\n{'page':28} {'median':>9} {'maximum':>9}")
         for path, loads in times.items():

@@ -60,13 +60,10 @@ async fn storage_pages_work_as_written() {
     assert!(server.contains("online") && server.contains("offline: its directory is missing"), "{server}");
     let shown: Vec<_> = operator.printed.iter().filter(|(command, _)| command.starts_with("bursar alert show")).collect();
     let [(_, alert), (_, repaired)] = shown.as_slice() else { panic!("the page must show the alert twice: {shown:?}") };
-    for step in ["passed   Check that the server is online", "failed   Check that the directory is present"] {
+    for step in ["passed   Check that the server is online", "to do    Check that the directory is present"] {
         assert!(alert.contains(step), "{step}: {alert}");
     }
-    assert!(
-        repaired.contains("passed   Confirm that the store point is online") && !repaired.contains("  failed "),
-        "{repaired}"
-    );
+    assert!(repaired.contains("passed   Confirm that the store point is online") && !repaired.contains("  to do "), "{repaired}");
     for printed in ["its directory is missing", "server “store-1”", &made.display().to_string()] {
         assert!(alert.contains(printed), "{printed}: {alert}");
     }

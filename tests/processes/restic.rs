@@ -153,21 +153,35 @@ async fn tag_and_rewrite_are_no_backups() {
     let last_backup = async |what: &str, is_wanted: &dyn Fn(&Archive) -> bool| {
         until(what, async || Some(laptop.until_in_force().await).filter(is_wanted)).await
     };
-    let first = last_backup("the run has ended", &|archive| archive.last_backup_at.is_some()).await.last_backup_at;
+    let ended = last_backup("the run has ended", &|archive| archive.last_backup_at.is_some()).await;
+    let first = ended.last_backup_at;
+    let received_bytes = ended.repository.expect("a repository").received_bytes;
 
     let mut trash_bytes = backed_up.repository.expect("a repository").trash_bytes;
-    for command in ["tag --add reviewed", "rewrite --forget --new-host elsewhere"] {
+    // Debian's restic has no `rewrite`.
+    for command in
+        ["tag --add reviewed", bursar_testing::scaled("tag --remove reviewed", "rewrite --forget --new-host elsewhere")]
+    {
         laptop.restic("laptop", command);
         let changed = laptop.until_repository("the deletion is reported", |it| it.trash_bytes > trash_bytes).await;
         assert_eq!(changed.last_backup_at, first, "{command}");
-        trash_bytes = changed.repository.expect("a repository").trash_bytes;
+        let repository = changed.repository.expect("a repository");
+        assert_eq!(repository.received_bytes, received_bytes, "{command}");
+        trash_bytes = repository.trash_bytes;
     }
+    // The former snapshot stays, because its deletion is refused.
+    laptop.shell.output_of("bursar credential add laptop --access append --out append");
+    let tagging = laptop.shell.start(&restic("append", "tag --add again"), "tag.log");
+    until("the deletion is refused", async || tagging.messages().contains("403").then_some(())).await;
+    drop(tagging);
+    laptop.restic("laptop", "unlock --remove-all");
+    assert_eq!(laptop.until_repository("the copy is reported", |it| it.snapshots == 2).await.last_backup_at, first);
     laptop.restic("laptop", "backup --stdin </etc/hostname");
     last_backup("the next backup counts", &|archive| archive.last_backup_at > first).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn report_and_status_name_an_exposed_device() {
+async fn exposed_device_is_reported_restored_and_locked_out() {
     let laptop = Laptop::with_backup().await;
     let output = |command: &str| laptop.shell.output_of(&format!("bursar {command} 2>&1"));
     until("the backup is reported", async || output("device list").contains("single copy").then_some(())).await;
@@ -176,6 +190,12 @@ async fn report_and_status_name_an_exposed_device() {
     let csv = output("report -o csv");
     let cells: Vec<_> = csv.lines().nth(1).expect("a line for the device").split(',').collect();
     assert_eq!([cells[1], cells[4], cells[7]], ["\"laptop\"", "single_copy", "1"], "{csv}");
+
+    output("role add desk --copy-of 'Help desk' --allow credential.restore");
+    output("token add desk --service --grant desk@destination:vault --out desk.token");
+    output("credential add laptop --access restore --out rescue --token-file desk.token");
+    laptop.assert_restores("rescue");
+    output("credential revoke laptop 2 --yes --token-file desk.token");
 
     assert!(output("device deactivate laptop --dry-run").contains("stay readable with 1 credential"));
     let revoked = output("device revoke-secret laptop");

@@ -71,7 +71,7 @@ async fn setup_leads_to_a_backup_and_can_be_repeated() {
     machine.shell.output_of(&machine.setup());
     machine.shell.output_of(&restic("laptop", "snapshots"));
     machine.assert_is_one_fleet();
-    assert!(machine.shell.output_of("bursar status").contains(" 0 open invitations"));
+    assert!(machine.shell.output_of("bursar status").contains(" 0 open join tokens"));
     machine.shell.assert_fails(5, "bursar setup --dir fleet --address 127.0.0.1", &["was set up at localhost"]);
 
     // The node still has a heartbeat of the former process.
@@ -88,10 +88,18 @@ async fn setup_continues_after_a_kill_at_each_step() {
         let machine = Machine::new();
         let mut kills = 0;
         for step in steps {
-            let mut setup = machine.shell.start(&machine.setup(), "setup.log");
-            until(step, async || (setup.messages().contains(step) || setup.exit_status().is_some()).then_some(())).await;
-            assert!(setup.exit_status().is_none_or(|status| status.success()), "{}", setup.messages());
-            kills += usize::from(setup.exit_status().is_none());
+            // A pipe shows the step at once. Polling a file could miss several steps.
+            let printed = machine.shell.output_of(&format!(
+                "rm -f pipe && mkfifo pipe
+                {} >pipe 2>&1 &
+                exec 3<pipe
+                sed '/{step}/q' <&3
+                kill -KILL $!; wait $!; echo \"status $?\"",
+                machine.setup()
+            ));
+            let was_killed = printed.ends_with("status 137\n");
+            assert!(was_killed || printed.ends_with("status 0\n"), "{printed}");
+            kills += usize::from(was_killed);
         }
         assert!(kills >= 4, "only {kills} attempts were killed");
         machine.shell.output_of(&machine.setup());

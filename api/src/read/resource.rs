@@ -13,7 +13,7 @@ use axum::{
 };
 use bursar_domain::{
     Actor, Cursor, LedgerTime, ObjectRef, Permission, ServerId, State, Timestamp,
-    device_protection::{Grader, OfflineAddresses},
+    device_protection::{Grader, OfflineAddresses, Protection},
     table::{Row, Table},
     text::Name,
 };
@@ -262,6 +262,11 @@ impl View {
     /// Whether the cause of a device's state may have the name of a server or a store point.
     pub(crate) fn may_name_storage(&self, storage: ObjectRef) -> bool {
         self.may_name(storage) && self.visible().has_at(Permission::StorePointRead, storage)
+    }
+
+    /// Without the cause, if that is in an archive that the caller may not see.
+    pub(crate) fn told<'v>(&'v self, protection: Protection<'v>) -> Protection<'v> {
+        protection.limited_to(self, |archive| self.may_name_storage(archive.id.into()))
     }
 
     pub(crate) fn grader(&self) -> Grader<'_> {

@@ -62,7 +62,10 @@ async fn read_affected(
 
 fn summarize<'s>(view: &'s View, devices: impl Iterator<Item = Protection<'s>>) -> ProtectionSummary {
     let is_known = known_devices(view);
-    let summary = Summary::of(devices.filter(|protection| is_known(protection.device.id)), LISTED_MAX);
+    let mut summary = Summary::of(devices.filter(|protection| is_known(protection.device.id)), LISTED_MAX);
+    for protection in &mut summary.worst {
+        *protection = view.told(*protection);
+    }
     ProtectionSummary::of(&summary, Wording::of(view).limited_to(&|object| view.may_name_storage(object)))
 }
 

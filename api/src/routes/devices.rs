@@ -48,7 +48,7 @@ impl Resource for Device {
         Field::number("device_group", |device| device.group.0.to_string()),
         Field::one_of("upgrade", &["none", "offered", "upgraded", "failed"], |device| upgrade_step(device).to_owned()),
         Field::flag("deactivated", |device| device.deactivated.to_string()),
-        Field::ranked("protection", &Grade::CODES, |device, view| view.grader().grade(device).grade() as usize),
+        Field::ranked("state", &Grade::CODES, |device, view| view.grader().grade(device).grade() as usize),
     ];
 
     const NAME: Option<NameOf<Self>> = Some(|device| &device.name);
@@ -72,7 +72,10 @@ impl Resource for Device {
         DeviceDetails {
             device: devices::Device::of(view, self, view.ledger_time()),
             group_name: view.name_of(self.group.into()).unwrap_or_default(),
-            protection: Some(DeviceProtection::of(&view.grader().grade(self), Wording::of(view).limited_to(&may_name))),
+            protection: Some(DeviceProtection::of(
+                &view.told(view.grader().grade(self)),
+                Wording::of(view).limited_to(&may_name),
+            )),
         }
     }
 }
@@ -91,9 +94,9 @@ const fn upgrade_step(device: &Device) -> &'static str {
 /// List devices.
 ///
 /// Supported `filter` fields: `id`, `name`, `guid`, `platform`, `device_group` (device group ID), `upgrade` (`none`,
-/// `offered`, `upgraded` or `failed`), `deactivated` (`true` or `false`) and `protection` (`damaged`, `unreachable`,
+/// `offered`, `upgraded` or `failed`), `deactivated` (`true` or `false`) and `state` (`damaged`, `unreachable`,
 /// `locked_out`, `never_backed_up`, `overdue`, `single_copy`, `protected` or `deactivated`). Supported `sort` fields: `id`, `name`,
-/// `protection` (in this order, then by name).
+/// `state` (in this order, then by name).
 #[utoipa::path(get, path = "/api/v1/devices", tag = "devices", operation_id = "list_devices", params(ListQuery),
     security(("token" = ["device.read"])),
     responses((status = 200, description = "A page of devices.", body = Page<DeviceDetails>)))]

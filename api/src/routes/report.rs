@@ -93,10 +93,9 @@ async fn list_devices(State(service): State<Service>, caller: Caller, Parameters
 
 /// Without the days, which are in the journal.
 fn reported(view: &View, device: &Device) -> ReportedDevice {
-    let protection = view.grader().grade(device);
+    let protection = view.told(view.grader().grade(device));
     let may_name = |object| view.may_name_storage(object);
-    let archive = protection.archive.filter(|archive| may_name(archive.id.into()));
-    let destination = archive.and_then(|archive| view.destinations().get(archive.destination));
+    let destination = protection.archive.and_then(|archive| view.destinations().get(archive.destination));
     let archives = archive::of_device(view, device.id).filter(|archive| may_name(archive.id.into()));
     ReportedDevice {
         id: device.id.0,

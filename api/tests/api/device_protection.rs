@@ -36,7 +36,7 @@ async fn shown(world: &World) -> Value {
     let protection = world.read("devices/1").await["protection"].clone();
     let state = protection["state"].as_str().unwrap();
     let counts = json!([{ "state": state, "devices": 1 }]);
-    assert_eq!(world.read(&format!("devices?filter=protection={state}")).await["items"][0]["id"], 1);
+    assert_eq!(world.read(&format!("devices?filter=state={state}")).await["items"][0]["id"], 1);
     assert_eq!(world.read("device-protection").await["states"], counts);
     assert_eq!(world.read("report").await["summary"]["states"], counts);
     assert_eq!(world.read("report/devices").await["items"][0]["state"], state);
@@ -49,7 +49,7 @@ async fn shown(world: &World) -> Value {
 #[tokio::test]
 async fn device_is_protected_only_with_a_backup_and_a_second_copy() {
     let (world, _) = World::before_mirroring(true).await;
-    assert_eq!(shown(&world).await, json!(["never_backed_up", "no_backup"]));
+    assert_eq!(shown(&world).await, json!(["never_backed_up", "not_initialized"]));
     back_up(&world, 1);
     assert_eq!(shown(&world).await, json!(["single_copy", "not_mirrored"]));
     assert_eq!(shown(&protected().await.0).await, json!(["protected", null]));
@@ -69,8 +69,11 @@ async fn worst_cause_decides() {
 #[tokio::test]
 async fn device_whose_copies_are_both_offline_is_unreachable() {
     let (world, _) = protected().await;
+    let advice = async || world.read("devices/1").await["protection"].to_string();
     world.mark_offline(HOME);
+    assert!(advice().await.contains("restore from the mirror"));
     world.mark_offline(OFFSITE);
+    assert!(advice().await.contains("its mirror is unreachable too") && !advice().await.contains("promote"));
     assert_eq!(shown(&world).await, json!(["unreachable", "server_offline"]));
     assert_eq!(world.read("protection").await["unreachable_mirrors"], 1);
 }
@@ -82,6 +85,9 @@ async fn device_without_a_credential_is_locked_out() {
     assert!(preview.iter().any(|(code, _)| code == "credentials_valid"), "{preview:?}");
     world.while_creating(world.post_without_body("/api/v1/devices/1/revoke-secret")).await;
     assert_eq!(shown(&world).await[0], "locked_out");
+    world.clock.advance_ms(1_000);
+    world.while_creating(world.post("/api/v1/devices/1/credentials", &json!({ "destination": 1 }))).await;
+    assert_eq!(shown(&world).await, json!(["locked_out", "credential_unused"]));
     let history = world.read("timeline?subject=device:1").await.to_string();
     assert!(history.contains("credential 1"), "{history}");
 }
@@ -92,9 +98,9 @@ async fn list_has_the_worst_first_on_all_pages() {
     for name in ["zebra", "ant"] {
         world.while_creating(world.post("/api/v1/devices", &json!({ "name": name, "destination": 1 }))).await;
     }
-    let first = world.read("devices?sort=protection&limit=2").await;
+    let first = world.read("devices?sort=state&limit=2").await;
     let token = first["next_page_token"].as_str().unwrap();
-    let second = world.read(&format!("devices?sort=protection&limit=2&page_token={token}")).await;
+    let second = world.read(&format!("devices?sort=state&limit=2&page_token={token}")).await;
     let names = [&first["items"][0], &first["items"][1], &second["items"][0]].map(|device| &device["name"]);
     assert_eq!(names, ["ant", "zebra", "laptop"]);
 }
@@ -118,6 +124,31 @@ async fn operator_sees_neither_devices_nor_storage_of_another_site() {
         let seen = world.request(Method::GET, &format!("/api/v1/{path}")).bearer(&operator).send().await.json().to_string();
         assert!(seen.contains("laptop") && !seen.contains("foreign") && !seen.contains("East"), "{path}: {seen}");
     }
+}
+
+#[tokio::test]
+async fn cause_in_an_archive_of_another_site_is_not_told() {
+    let (world, operator) = World::before_mirroring(true).await;
+    back_up(&world, 1);
+    world.while_creating(world.post("/api/v1/devices/1/credentials", &json!({ "destination": 2 }))).await;
+    back_up(&world, 2);
+    assert_eq!(shown(&world).await, json!(["protected", null]), "two archives need no mirror");
+    world.report_damage(2, Damage::Missing);
+    let report = world.request(Method::GET, "/api/v1/report").bearer(&operator).send().await.json();
+    let told = &report["summary"]["worst"][0]["protection"];
+    assert_eq!(json!([told["state"], told["cause"]["code"], told["archive"]]), json!(["damaged", "not_visible", 1]));
+    assert_eq!(report["sites"][0]["states"], report["summary"]["states"]);
+}
+
+#[tokio::test]
+async fn site_of_a_mirror_cannot_give_its_device_an_archive() {
+    let (world, _) = protected().await;
+    let role = json!({ "name": "local", "copy_of": SITE_OPERATOR.0, "permissions": ["credential", "cpd", "storage"] });
+    let role = world.post("/api/v1/roles", &role).send().await.json()["id"].clone();
+    let token = json!({ "name": "east", "service": true, "grants": [{ "role": role, "site": 2 }] });
+    let token = world.post("/api/v1/tokens", &token).send().await.json();
+    let rights = rights_with(&world, token["secret"].as_str().unwrap(), 2).await;
+    assert_eq!(rights, [StatusCode::OK, StatusCode::FORBIDDEN, StatusCode::OK]);
 }
 
 /// The status of a dry run that adds a device, and of those that issue each kind of credential.

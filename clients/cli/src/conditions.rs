@@ -33,6 +33,8 @@ impl Session<'_> {
         let value = match values_of(N::FIELDS, field) {
             Some(Values::Reference) => self.number_of(version, field, value).await?,
             Some(Values::Switch) => parse_switch(value).map_or_else(|| value.to_owned(), |is_on| is_on.to_string()),
+            // Tables show some values with spaces.
+            Some(Values::OneOf(values)) if values.contains(&value.replace(' ', "_").as_str()) => value.replace(' ', "_"),
             _ if field == "subject" => {
                 check_alert_subject(value)?;
                 self.subject(version, value).await?

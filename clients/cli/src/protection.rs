@@ -24,7 +24,8 @@ use crate::{
 
 /// `bursar protection`
 #[derive(Args, Clone, Debug)]
-#[command(after_help = "It goes by the last reports of the servers. A copy that cannot be read now counts as lost.")]
+#[command(after_help = "It goes by the last reports of the servers. A copy that cannot be read now counts as lost.\n\n\
+                        `bursar device list` shows which devices are protected now.")]
 pub struct ProtectionCommand {
     /// ID or name of the store point whose loss is assumed
     #[arg(long, group = "scope")]

@@ -112,9 +112,9 @@ pub struct Notified {
 
 impl Channel {
     pub fn is_failing(&self) -> bool {
-        let of_report = self.weekly_report.as_ref().and_then(|report| report.failure.as_ref());
         self.failure.as_ref().is_some_and(|failure| failure.attempts >= FAILURES_ALERTED || failure.is_long)
-            || self.deferred.values().chain(of_report).any(|deferral| deferral.attempts >= DEFERRALS_ALERTED)
+            || self.deferred.values().any(|deferral| deferral.attempts >= DEFERRALS_ALERTED)
+            || self.weekly_report.as_ref().is_some_and(WeeklyReport::is_failing)
     }
 }
 

@@ -26,7 +26,7 @@ use crate::{
 };
 
 pub use affected::{DeviceNames, affected_by, affected_scope};
-pub use cause::Cause;
+pub use cause::{Cause, Standby};
 pub use report::{REPORTED_DAYS, Report, SiteReport, SpaceUse};
 
 /// How well a device is protected, from the worst to the best.
@@ -112,8 +112,23 @@ pub struct OfflineAddresses(BTreeMap<Address, ServerId>);
 
 impl OfflineAddresses {
     pub fn of(state: &State) -> Self {
-        let offline = state.servers().iter().filter(|server| server.condition == Condition::Offline);
-        Self(offline.flat_map(|server| addresses::of_server(server).map(|address| (address, server.id))).collect())
+        let mut offline = BTreeMap::new();
+        for server in state.servers().iter().filter(|server| server.condition == Condition::Offline) {
+            // An operator can let the address of a lost server lead to another one. A request has then arrived under it.
+            let former = addresses::former(state, server.destination);
+            let is_redirected = |address: &Address| former.iter().any(|former| former.address == *address && !former.is_lost);
+            offline.extend(
+                addresses::of_server(server).filter(|address| !is_redirected(address)).map(|address| (address, server.id)),
+            );
+        }
+        if !offline.is_empty() {
+            for server in state.servers().iter().filter(|server| server.condition == Condition::Online) {
+                for address in addresses::of_server(server) {
+                    offline.remove(&address);
+                }
+            }
+        }
+        Self(offline)
     }
 }
 
@@ -151,7 +166,7 @@ impl<'s> Grader<'s> {
             protection.cause = Some(Cause::NoArchive);
         }
         // A device that backs up to two destinations needs no mirror.
-        if own_copies > 1 && protection.cause == Some(Cause::NotMirrored) {
+        if own_copies > 1 && protection.grade() == Grade::SingleCopy {
             protection.cause = None;
         }
         protection
@@ -164,10 +179,19 @@ impl<'s> Grader<'s> {
 }
 
 impl<'s> Protection<'s> {
+    /// For a reader who may see only some archives. The grade stays, but a cause in another archive is not told.
+    #[must_use]
+    pub fn limited_to(self, state: &'s State, is_visible: impl Fn(&Archive) -> bool) -> Self {
+        if self.archive.is_none_or(&is_visible) {
+            return self;
+        }
+        let archive = archives_of(state, self.device.id).find(|archive| is_visible(archive));
+        Self { archive, cause: self.cause.map(|cause| Cause::NotVisible(cause.grade())), ..self }
+    }
+
     fn consider(&mut self, archive: &'s Archive, cause: Option<Cause<'s>>) {
-        // Of the causes of one grade, a missing mirror comes last, because another archive can make up for it.
-        let rank = |cause: Option<Cause<'_>>| (cause.map_or(Grade::Protected, Cause::grade), cause == Some(Cause::NotMirrored));
-        if self.archive.is_none() || rank(cause) < rank(self.cause) {
+        let grade = |cause: Option<Cause<'_>>| cause.map_or(Grade::Protected, Cause::grade);
+        if self.archive.is_none() || grade(cause) < grade(self.cause) {
             self.cause = cause;
             self.archive = Some(archive);
         }

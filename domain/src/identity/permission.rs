@@ -315,7 +315,7 @@ impl PermissionSet {
     pub fn without(&self, name: &str) -> Self {
         let (mut rest, mut split) = (BTreeSet::new(), Vec::new());
         for listed in &self.0 {
-            if contains(name, listed) {
+            if name == ALL || contains(name, listed) {
                 continue;
             }
             if contains(listed, name) { split.push(listed) } else { _ = rest.insert(listed.clone()) }

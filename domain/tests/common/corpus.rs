@@ -64,8 +64,10 @@ pub const SAFEGUARDS: [&str; 3] = ["safeguards.proposals.v1.bin", "safeguards.jo
 /// A storage server that joins with a token, from [`Level::SEVENTH`](bursar_domain::Level::SEVENTH) on.
 pub const SERVER_TOKENS: [&str; 3] =
     ["server_tokens.proposals.v1.bin", "server_tokens.journal.v1.bin", "server_tokens.journal.v1.txt"];
+/// The weekly report of a channel, from [`Level::SEVENTH`](bursar_domain::Level::SEVENTH) on.
+pub const REPORTS: [&str; 3] = ["reports.proposals.v1.bin", "reports.journal.v1.bin", "reports.journal.v1.txt"];
 /// All histories, as (proposals, journal, summary).
-pub const HISTORIES: [[&str; 3]; 23] = [
+pub const HISTORIES: [[&str; 3]; 24] = [
     MIXED,
     FIRST_LEVEL,
     FREE_SPACE,
@@ -89,6 +91,7 @@ pub const HISTORIES: [[&str; 3]; 23] = [
     FAILBACK,
     SAFEGUARDS,
     SERVER_TOKENS,
+    REPORTS,
 ];
 
 /// The directory of the corpus.

@@ -132,7 +132,18 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
             let place = of_destination(state, issuance.destination);
             let can_add = issuance.access.can_add() || matches!(issuance.holder, repository::Holder::NewDevice { .. });
             let manage = right_to_manage_credentials(state, client, can_add, place);
-            return Some(Required::Each(vec![manage, ("cpd.restore", place), ("storage.store_point.read", place)]));
+            let mut rights = vec![manage, ("cpd.restore", place), ("storage.store_point.read", place)];
+            if let repository::Holder::Device(device) = issuance.holder
+                && can_add
+                && archive::placed(state, device, issuance.destination).is_none()
+            {
+                let own = state.archives().iter().filter(|row| row.device == device && !row.is_mirror());
+                let mut at_own =
+                    own.map(|row| right_to_manage_credentials(state, client, true, of_destination(state, row.destination)));
+                let held = at_own.find(|(permission, place)| has(state, client, permission, *place));
+                rights.push(held.unwrap_or_else(|| right_to_manage_credentials(state, client, true, FLEET)));
+            }
+            return Some(Required::Each(rights));
         }
         Command::Archive(archive::Command::Repository { archive, command }) => match command {
             repository::Command::RevokeCredential { credential } => {

@@ -410,7 +410,10 @@ impl SystemUnderTest for Production {
             self.wait_for_moves(simulation).await?;
             self.check_repositories(simulation).await?;
             self.check_protection(simulation).await?;
+            // The mirrors must get its backups too.
+            self.wait_for_moves(simulation).await?;
         } else {
+            self.check_protection(simulation).await?;
             self.pause_upgrade(simulation).await?;
         }
         self.wait_for_notifications(simulation).await?;

@@ -27,6 +27,8 @@ use crate::{
     trace::Trace,
 };
 
+/// In the keys of weekly reports. They do not pass through the outbox, and each attempt has the figures of its time.
+pub const REPORT_KEY: &str = "-report-";
 /// The secrets without which the receivers accept no message.
 pub const MAIL_PASSWORD: &str = "Qm7xVt2LpZ9cRw4HnK8sYd3F";
 pub const WEBHOOK_URL: &str = "https://webhook.invalid/Xc4hWn8EyB2rKd6UgA1vTm5S";
@@ -132,7 +134,7 @@ impl Receivers {
             || (effect == Some(ChannelFaultEffect::Deferred) && !accepted.is_empty());
         let attempts = &mut self.state().attempts;
         let first = attempts.contents.entry(key.to_owned()).or_insert_with(|| content.to_owned());
-        if first.as_str() != content && attempts.conflict.is_none() {
+        if first.as_str() != content && !key.contains(REPORT_KEY) && attempts.conflict.is_none() {
             attempts.conflict = Some(format!("the key {key} was sent with {first:?}, and later with {content:?}"));
         }
         if let Some(effect) = effect {

@@ -48,23 +48,20 @@ impl Worker {
             let url = Some(Secret::new(WEBHOOK_URL));
             ChannelValues { url, secret: Some(Secret::new(WEBHOOK_SECRET)), ..named }
         };
-        let outcome = self.send_write(async |client, change| client.post("channels", &body, change).await).await;
-        if number == MAIL
-            && outcome == OperationOutcome::Done
-            && let Ok(channel) = self.channel_path(number).await
-        {
-            let (path, body) = (format!("{channel}/weekly-report"), SetWeeklyReport { enabled: true });
-            // An older feature level refuses it.
-            let _optional = self.send_write(async |client, change| client.put(&path, &body, change).await).await;
-        }
-        outcome
+        self.send_write(async |client, change| client.post("channels", &body, change).await).await
     }
 
+    /// The mail channel also gets the weekly report when it is enabled.
     pub(super) async fn enable_channel(&mut self, number: u32, enabled: bool) -> OperationOutcome {
         let path = match self.channel_path(number).await {
             Ok(path) => path,
             Err(outcome) => return outcome,
         };
+        if number == MAIL && enabled {
+            let (path, body) = (format!("{path}/weekly-report"), SetWeeklyReport { enabled });
+            // An older feature level refuses it.
+            let _optional = self.send_write(async |client, change| client.put(&path, &body, change).await).await;
+        }
         let body = ChannelValues { enabled: Some(enabled), ..ChannelValues::default() };
         self.send_write(async |client, change| client.patch(&path, &body, change).await).await
     }

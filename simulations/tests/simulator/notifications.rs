@@ -52,6 +52,18 @@ fn failed_server_causes_one_message_with_its_store_points() {
     }
 }
 
+#[test]
+fn weekly_report_arrives_once_after_an_outage_and_a_restart() {
+    let outage = FaultKind::FaultyChannel { receiver: Receiver::Mail, effect: ChannelFaultEffect::Down, per_mille: 1_000 };
+    let mut plan = Plan { faults: vec![fault(1, 40, outage), fault(20, 22, FaultKind::KillLeader)], ..plan(1, 150) };
+    plan.operations.push(operation(3, Action::EnableChannel, 0));
+    let run = Run::of("weekly-report", &plan);
+
+    let attempts = run.texts("history", " channel.report_failed ").len();
+    assert!((2..=7).contains(&attempts), "{}\n\nthe pauses must grow, but {attempts} attempts failed", run.summary());
+    run.expect("reports", run.arrivals(Receiver::Mail).iter().filter(|mail| mail.content.contains("Weekly report")).count(), 1);
+}
+
 /// Two problems begin and end during the outage, and the only node restarts.
 #[test]
 fn mail_outage_of_ten_minutes_loses_nothing() {

@@ -33,9 +33,26 @@ function forge(token, key) {
   return `${signed}.${unsigned ? "" : sign("sha256", Buffer.from(signed), (foreign_key ? newKey() : key).privateKey).toString("base64url")}`;
 }
 
-// Grants are kept outside of it, so they outlast a new key.
+// Sessions, grants and tokens. They are kept outside of the provider, so they outlast a new key.
+const stored = new Map();
+
+function adapter(model) {
+  const key = (id) => `${model}:${id}`;
+  const where = (field, value) => [...stored].filter(([name, payload]) => name.startsWith(key("")) && payload[field] === value);
+  return {
+    upsert: async (id, payload) => void stored.set(key(id), payload),
+    find: async (id) => stored.get(key(id)),
+    findByUid: async (uid) => where("uid", uid)[0]?.[1],
+    findByUserCode: async (code) => where("userCode", code)[0]?.[1],
+    consume: async (id) => void (stored.get(key(id)).consumed = Math.floor(Date.now() / 1000)),
+    destroy: async (id) => void stored.delete(key(id)),
+    revokeByGrantId: async (grant) => where("grantId", grant).forEach(([name]) => stored.delete(name)),
+  };
+}
+
 function newProvider(key) {
   const provider = new Provider(`https://localhost:${port}`, {
+    adapter,
     clients: [{ ...client, grant_types: ["authorization_code", "refresh_token", "urn:ietf:params:oauth:grant-type:device_code"] }],
     jwks: { keys: [{ ...key.privateKey.export({ format: "jwk" }), kid: key.kid }] },
     cookies: { keys: ["test"] },

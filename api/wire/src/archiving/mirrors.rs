@@ -91,6 +91,11 @@ impl ArchiveMirror {
         let row = health.mirror;
         let destination = row.map(|row| row.destination).or_else(|| Some(Settings::of(state, source.destination)?.target))?;
         let is_unreachable = row.is_some_and(|row| !bursar_domain::store_point::is_readable(state, row.home.store_point));
+        let error = match row.and_then(copy_error) {
+            Some(error) if is_unreachable => Some(format!("{UNREACHABLE}; before: {error}")),
+            None if is_unreachable => Some(UNREACHABLE.to_owned()),
+            error => error.map(str::to_owned),
+        };
         Some(Self {
             state: health.phase.into(),
             lag_seconds: health.lag_ms(now.ledger) / 1_000,
@@ -100,14 +105,14 @@ impl ArchiveMirror {
             destination_name: state.name_of(destination.into()),
             home: row.map(|row| ArchiveLocation::of(state, row.home)),
             damage: row.and_then(|row| row.damage.as_ref()).map(ArchiveDamage::from),
-            error: if is_unreachable { Some(UNREACHABLE) } else { row.and_then(copy_error) }.map(str::to_owned),
+            error,
         })
     }
 
     /// Whether the store point of the mirror cannot be read.
     #[doc(hidden)]
     pub fn is_unreachable(&self) -> bool {
-        self.error.as_deref() == Some(UNREACHABLE)
+        self.error.as_deref().is_some_and(|error| error.starts_with(UNREACHABLE))
     }
 }
 

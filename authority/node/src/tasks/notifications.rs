@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use bursar_domain::{
     Actor, ChannelId, Command, Duty, Level, ObjectRef, RequestId, State,
-    channel::{self, Channel},
+    channel::{self, Channel, WeeklyReport},
     device_protection::{Grader, OfflineAddresses, Report},
     notification::{AttemptDetails, AttemptResult},
     plan::notification as plan,
@@ -118,8 +118,7 @@ impl Notifier {
         }
         let offline = OfflineAddresses::of(state);
         let report = Report::of(Grader { state, now, offline: &offline }, |_| true);
-        let cluster = state.cluster().map(|cluster| cluster.id.to_string()).unwrap_or_default();
-        let key = format!("{cluster}-report-{}-{}", channel.id.0, now.0);
+        let key = WeeklyReport::key(state, channel, now);
         let cluster_key = cluster_key_at(&self.cluster_key, state);
         let renderer = Renderer { state, channel, cluster_key: &cluster_key };
         Ok(Some((renderer.report(&key, &recipients, &report)?, renderer.options(self.node.id())?)))

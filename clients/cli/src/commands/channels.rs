@@ -179,7 +179,12 @@ impl ChannelCommand {
     pub(crate) async fn run(self, session: &mut Session<'_>) -> Result<(), Failure> {
         match self {
             Self::List(options) => session.show_list::<Channel>(&options).await.map(drop),
-            Self::Show { channel, version } => session.show_found::<Channel>(&version, &channel).await,
+            Self::Show { channel, version } => {
+                let channel: Channel = session.find_in(&version, &channel).await?;
+                session.show_one(&channel)?;
+                weekly_report::warn_if_failing(session, &version, &channel).await?;
+                session.show_version(&version)
+            }
             Self::Add { name, values, options } => {
                 let request = values.request(session, Some(name)).await?;
                 if let Some(missing) = missing_option(&request) {

@@ -24,11 +24,11 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::archives::{
-    lookup::{ArchiveReference, matching, mirror_filter, mirrors_of},
+    lookup::{ArchiveReference, condition_for_device, matching, matching_mirrors, may_be_at_own_site, mirror_filter, mirrors_of},
     repositories::{parse_time, repository_of, warn_if_pending},
 };
 use crate::{
-    failure::{Exit, Failure, TokenFault},
+    failure::{Exit, Failure},
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, VersionOptions},
     output::{self, or_dash},
@@ -254,22 +254,19 @@ impl CredentialCommand {
     }
 }
 
-/// The users of a site may not read devices, but they see the names on its archives.
 async fn find_device(session: &Session<'_>, reference: &str) -> Result<u64, Failure> {
-    let refusal = match session.find::<DeviceDetails>(reference).await {
-        Err(failure) if failure.token_fault == Some(TokenFault::Insufficient) => failure,
+    let failure = match session.find::<DeviceDetails>(reference).await {
+        Err(failure) if may_be_at_own_site(&failure) => failure,
         found => return Ok(found?.id),
     };
-    if let Ok(id) = reference.trim_start_matches("id:").parse() {
-        return Ok(id);
-    }
-    let Ok(archives) = matching(session, &VersionOptions::default(), format!("device_name={reference}")).await else {
-        return Err(refusal);
-    };
-    let devices: BTreeSet<_> = archives.iter().map(|archive| archive.device).collect();
+    let version = VersionOptions::default();
+    let condition = condition_for_device(reference);
+    let mut copies = matching(session, &version, condition.clone()).await.unwrap_or_default();
+    copies.extend(matching_mirrors(session, &version, &condition).await.unwrap_or_default());
+    let devices: BTreeSet<_> = copies.iter().map(|archive| archive.device).collect();
     match Vec::from_iter(devices)[..] {
         [only] => Ok(only),
-        [] => Err(Failure::new(Exit::NotFound, format!("Not found: an archive of device “{reference}”."), Archive::LIST)),
+        [] => Err(failure),
         _ => Err(Failure::new(Exit::Usage, format!("Several devices are named “{reference}”. Use its ID."), Archive::LIST)),
     }
 }

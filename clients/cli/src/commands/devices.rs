@@ -26,7 +26,7 @@ use super::{
 };
 use crate::{
     Console,
-    failure::{Exit, Failure},
+    failure::{Exit, Failure, TokenFault},
     fields::{Fields, list_help},
     object::{ApiObject, Referenced},
     options::{ConfirmedOptions, EditOptions, Format, ListOptions, VersionOptions},
@@ -128,8 +128,8 @@ impl LocalCommand {
 impl DeviceCommand {
     pub(crate) async fn run(self, session: &mut Session<'_>) -> Result<(), Failure> {
         match self {
-            Self::List(options) => list(session, options).await,
-            Self::Show { device, version } => show(session, &version, &device).await,
+            Self::List(options) => list(session, options).await.map_err(with_hint_for_sites),
+            Self::Show { device, version } => show(session, &version, &device).await.map_err(with_hint_for_sites),
             Self::Add(add) => add.run(session).await,
             Self::Edit { device, name, group, options } => {
                 let group = session.find_optional::<DeviceGroup>(group.as_deref()).await?;
@@ -149,10 +149,17 @@ impl DeviceCommand {
     }
 }
 
+fn with_hint_for_sites(failure: Failure) -> Failure {
+    if failure.token_fault != Some(TokenFault::Insufficient) {
+        return failure;
+    }
+    failure.with_detail("`bursar report` shows the devices of your sites with their states and remedies.")
+}
+
 /// Programs keep getting the devices by ID.
 async fn list(session: &mut Session<'_>, options: ListOptions) -> Result<(), Failure> {
     if session.format == Format::Table && options.sort.is_none() {
-        let worst_first = ListOptions { sort: Some("protection".to_owned()), ..options.clone() };
+        let worst_first = ListOptions { sort: Some("state".to_owned()), ..options.clone() };
         match session.show_list::<DeviceDetails>(&worst_first).await {
             // Nodes of older releases refuse this order.
             Err(failure) if failure.exit == Exit::Usage => {}
@@ -251,7 +258,7 @@ impl ApiObject for DeviceDetails {
         Fields::reference(&["device_group"]),
         Fields::one_of(&["upgrade"], &["none", "offered", "upgraded", "failed"]),
         Fields::switch(&["deactivated"]),
-        Fields::one_of(&["protection"], &Grade::CODES).sorts(),
+        Fields::one_of(&["state"], &Grade::CODES).sorts(),
     ];
     const ARGUMENTS: &'static [&'static str] = &["device", "test_device"];
     const OPTIONAL_COLUMNS: &'static [&'static str] = &["platform", "apps", "last seen", "received", "upgrade"];

@@ -23,6 +23,7 @@ use crate::{
 
 const OUTPUT: &str = "output";
 const CSV: &str = "csv";
+const REMEDIES_MAX: usize = 10;
 
 /// `bursar report`. It is the only command whose `--output` can be CSV.
 #[derive(Clone, Debug)]
@@ -113,6 +114,11 @@ fn text(FullReport { report, devices }: &FullReport) -> String {
         let heading = ["site", "device", "state", "last backup", "days", "stored", "cause"];
         sections.push(output::table(&heading, devices.iter().map(device)));
     }
+    let exposed = report.summary.exposed().take(REMEDIES_MAX);
+    let remedies = output::problems(exposed.map(|device| (device.name.clone(), device.protection.remedy.clone())));
+    if !remedies.is_empty() {
+        sections.push(format!("Remedies for the worst devices{remedies}"));
+    }
     if !report.incidents.is_empty() {
         sections.push(output::table(&["alert", "severity", "from", "until", "incident"], report.incidents.iter().map(incident)));
     }
@@ -127,7 +133,10 @@ fn site(site: &SiteReport) -> Vec<String> {
         site.name.clone(),
         sizes::display(site.stored_bytes),
         sizes::display(site.stored_bytes_before),
-        format!("{} of {}", sizes::display(site.free_bytes), sizes::display(site.total_bytes)),
+        or_dash(
+            (site.total_bytes > 0)
+                .then(|| format!("{} of {}", sizes::display(site.free_bytes), sizes::display(site.total_bytes))),
+        ),
         StateCount::joined(&site.states),
     ]
 }

@@ -294,7 +294,7 @@ fn counts(status: &Status) -> String {
         counted(counts.destinations, "destination"),
         format!("{running} and {} ended", counts.operations_ended),
         counted(counts.tokens, "token"),
-        counted(counts.invitations, "open invitation"),
+        counted(counts.invitations, "open join token"),
     ]
     .join(", ")
 }

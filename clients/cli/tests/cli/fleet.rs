@@ -795,7 +795,7 @@ effects       Backups fail.
 
 Remedy
   passed   Check the server.
-  failed   Check the directory.
+  to do    Check the directory.
            it is missing
            run: bursar doctor
 ";

@@ -24,13 +24,13 @@ const LIST: &str = "/devices";
 
 const VIEWS: &[(&str, &str)] = &[
     ("All", ""),
-    ("Damaged", "protection=damaged"),
-    ("Unreachable", "protection=unreachable"),
-    ("Locked out", "protection=locked_out"),
-    ("Never backed up", "protection=never_backed_up"),
-    ("Overdue", "protection=overdue"),
-    ("Single copy", "protection=single_copy"),
-    ("Protected", "protection=protected"),
+    ("Damaged", "state=damaged"),
+    ("Unreachable", "state=unreachable"),
+    ("Locked out", "state=locked_out"),
+    ("Never backed up", "state=never_backed_up"),
+    ("Overdue", "state=overdue"),
+    ("Single copy", "state=single_copy"),
+    ("Protected", "state=protected"),
     ("Deactivated", "deactivated=true"),
     ("Upgrading", "upgrade=offered"),
     ("Upgrade failed", "upgrade=failed"),
@@ -72,7 +72,7 @@ const REMOVE: Action = Action::new("remove-device", "Remove", |context| Box::pin
     .covers(&[("remove_device", "device remove")]);
 
 async fn list(context: &Context) -> Result<Page> {
-    let (devices, controls) = context.list(List::of("devices").search("name").views(VIEWS).sorted_by("protection")).await?;
+    let (devices, controls) = context.list(List::of("devices").search("name").views(VIEWS).sorted_by("state")).await?;
     let strips = Strips::of(context, &devices).await?;
     Ok(Page::new("Devices")
         .button(repositories::credentials::ADD_DEVICE.button().primary())
@@ -81,7 +81,7 @@ async fn list(context: &Context) -> Result<Page> {
 
 pub(super) async fn of_group(context: &Context, group: u64) -> Result<Section> {
     let (devices, controls) =
-        context.excerpt(List::of("devices").sorted_by("protection"), &format!("device_group={group}"), LIST).await?;
+        context.excerpt(List::of("devices").sorted_by("state"), &format!("device_group={group}"), LIST).await?;
     let strips = Strips::of(context, &devices).await?;
     Ok(Section::new("devices", "Devices").table(table(&devices, Scope::Group, &strips, controls)))
 }
@@ -97,7 +97,7 @@ fn table(devices: &[DeviceDetails], scope: Scope, strips: &Strips, controls: Con
         .column("Name", |device| Cell::object("device", device.id, &device.name))
         .sorts("name")
         .column("State", state)
-        .sorts("protection")
+        .sorts("state")
         .column("Last backup", last_backup)
         .column("Cause", |device| device.protection.as_ref().map(|protection| with_capital(protection.cause_text())))
         .wraps()

@@ -78,7 +78,7 @@ async fn devices(context: &Context) -> Result<Section> {
         .column("Site", |device| device.site.as_ref())
         .minor()
         .column("State", |device| status(device.state))
-        .sorts("protection")
+        .sorts("state")
         .column("Last backup", |device| device.last_backup_at.as_deref().map(Cell::time))
         .minor()
         .column("Days with a backup", |device| device.backup_days.map(Cell::number))

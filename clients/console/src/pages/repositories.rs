@@ -24,6 +24,7 @@ pub(super) const AREA: Area = Area {
     actions: &[
         &credentials::ADD_DEVICE,
         &credentials::ISSUE,
+        &credentials::RESTORE,
         &credentials::REVOKE,
         &credentials::RESUME,
         &SET_QUOTA,

@@ -75,7 +75,9 @@ async fn list_permissions(_: &Context) -> Result<Page> {
         .column("Allows", |permission| permission.description())
         .wraps()
         .column("Scope", |permission| if permission.is_fleet_wide() { "Whole fleet only" } else { "Any" });
-    let nesting = Cell::prose("Names nest: a role with the group `storage` also has `storage.server.add`. `*` stands for all.");
+    let nesting = Cell::prose(
+        "Names nest: a role with the group `storage` also has `storage.server.add`. `*` stands for all but `credential`.",
+    );
     Ok(Page::new("Permissions").section(Section::untitled("permissions").text(nesting).table(table)))
 }
 

@@ -172,7 +172,7 @@ catalogue! {
         name: "Server offline",
         text: "Server is offline: NAME",
         cause: "The leader receives no heartbeats from a storage server.",
-        effects: "Its store points are unavailable: devices whose archives are there can neither back up nor restore.",
+        effects: "Its store points are unavailable: devices whose archives are there cannot back up, and can restore only from a mirror.",
         remedy: &[
             Step::checked(
                 Check::ServerOnline,

@@ -21,6 +21,10 @@ use crate::{
 
 /// A report is due on Monday at 06:00 UTC.
 const DUE_AFTER_MS: u64 = 6 * 3_600_000;
+/// The pause between attempts doubles from a second up to this. A report is not urgent, and each attempt may have delivered it.
+const PAUSE_MS_MAX: u64 = 6 * 3_600_000;
+/// About nine minutes of attempts.
+const FAILURES_ALERTED: u32 = 10;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -43,6 +47,16 @@ impl WeeklyReport {
             && self.failure.as_ref().is_none_or(|failure| failure.retry_at <= now)
     }
 
+    pub(super) fn is_failing(&self) -> bool {
+        self.failure.as_ref().is_some_and(|failure| failure.attempts >= FAILURES_ALERTED)
+    }
+
+    /// The same for all attempts in a week, so that a receiver can drop repeated mails.
+    pub fn key(state: &State, channel: &Channel, now: Timestamp) -> String {
+        let cluster = state.cluster().map(|cluster| cluster.id.to_string()).unwrap_or_default();
+        format!("{cluster}-report-{}-{}-{}", channel.id.0, channel.changed.revision, week(now))
+    }
+
     /// Those who get the alerts of the whole fleet, and lack the report of this week.
     pub fn open_recipients(&self, state: &State, channel: &Channel, now: Timestamp) -> Vec<Email> {
         let mut recipients = channel.recipients.at(state, Place::FLEET);
@@ -55,7 +69,9 @@ impl WeeklyReport {
     }
 
     pub(super) fn failed(&mut self, reached: &[Email], error: &Text, now: Timestamp) {
-        self.failure = Some(after_failed_attempt(self.failure.as_ref(), error, now));
+        let failure = after_failed_attempt(self.failure.as_ref(), error, now);
+        let pause_ms = 1_000_u64.saturating_mul(2_u64.saturating_pow(failure.attempts - 1)).min(PAUSE_MS_MAX);
+        self.failure = Some(Failure { retry_at: now.plus_ms(pause_ms), ..failure });
         self.reached.retain(|(address, at)| week(*at) == week(now) && !reached.contains(address));
         self.reached.extend(reached.iter().map(|address| (address.clone(), now)));
     }

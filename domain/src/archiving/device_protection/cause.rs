@@ -20,8 +20,8 @@ pub enum Cause<'s> {
     MassDeletion,
     DataVanished,
 
-    ServerOffline(ServerId),
-    StorePointOffline(StorePointId),
+    ServerOffline(ServerId, Standby),
+    StorePointOffline(StorePointId, Standby),
     StorePointFull(StorePointId),
     InboundBackupOff(StorePointId),
     Rebuilding,
@@ -31,10 +31,13 @@ pub enum Cause<'s> {
 
     Files(lockout::Cause<'s>),
     NoCredential,
+    /// Only the operator may have its files.
+    CredentialUnused,
     SecretRevoked,
     ArchiveFull,
 
     NoArchive,
+    NotInitialized,
     NoBackup,
 
     BackupTooOld,
@@ -47,6 +50,23 @@ pub enum Cause<'s> {
     /// The lag has reached its limit, or the copying keeps failing.
     MirrorBehind,
     FailingBack,
+
+    /// It replaces a cause of this grade for a reader who may not see the archive.
+    NotVisible(Grade),
+}
+
+/// Whether a mirror can stand in for a home that is offline.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Standby {
+    NoMirror,
+    Unreachable,
+    Ready,
+}
+
+impl Standby {
+    const fn clause(self) -> &'static str {
+        if matches!(self, Self::Unreachable) { ", and its mirror is unreachable too" } else { "" }
+    }
 }
 
 impl Cause<'_> {
@@ -55,15 +75,17 @@ impl Cause<'_> {
             Self::ArchiveLost { .. } | Self::Damage(_) | Self::Healing(_) | Self::MassDeletion | Self::DataVanished => {
                 Grade::Damaged
             }
-            Self::ServerOffline(_)
-            | Self::StorePointOffline(_)
+            Self::ServerOffline(..)
+            | Self::StorePointOffline(..)
             | Self::StorePointFull(_)
             | Self::InboundBackupOff(_)
             | Self::Rebuilding
             | Self::RollingBack
             | Self::AddressOffline(_) => Grade::Unreachable,
-            Self::Files(_) | Self::NoCredential | Self::SecretRevoked | Self::ArchiveFull => Grade::LockedOut,
-            Self::NoArchive | Self::NoBackup => Grade::NeverBackedUp,
+            Self::Files(_) | Self::NoCredential | Self::CredentialUnused | Self::SecretRevoked | Self::ArchiveFull => {
+                Grade::LockedOut
+            }
+            Self::NoArchive | Self::NotInitialized | Self::NoBackup => Grade::NeverBackedUp,
             Self::BackupTooOld | Self::NoContact => Grade::Overdue,
             Self::NotMirrored
             | Self::MirrorIncomplete
@@ -71,6 +93,7 @@ impl Cause<'_> {
             | Self::MirrorDamaged
             | Self::MirrorBehind
             | Self::FailingBack => Grade::SingleCopy,
+            Self::NotVisible(grade) => grade,
         }
     }
 
@@ -81,8 +104,8 @@ impl Cause<'_> {
             Self::Healing(_) => "objects_lost",
             Self::MassDeletion => "mass_deletion",
             Self::DataVanished => "snapshots_vanished",
-            Self::ServerOffline(_) => "server_offline",
-            Self::StorePointOffline(_) => "store_point_offline",
+            Self::ServerOffline(..) => "server_offline",
+            Self::StorePointOffline(..) => "store_point_offline",
             Self::StorePointFull(_) => "store_point_full",
             Self::InboundBackupOff(_) => "inbound_backup_off",
             Self::Rebuilding => "rebuilding",
@@ -90,9 +113,11 @@ impl Cause<'_> {
             Self::AddressOffline(_) => "address_offline",
             Self::Files(cause) => cause.code(),
             Self::NoCredential => "no_credential",
+            Self::CredentialUnused => "credential_unused",
             Self::SecretRevoked => "secret_revoked",
             Self::ArchiveFull => "archive_full",
             Self::NoArchive => "no_archive",
+            Self::NotInitialized => "not_initialized",
             Self::NoBackup => "no_backup",
             Self::BackupTooOld => "backup_too_old",
             Self::NoContact => "no_contact",
@@ -102,6 +127,7 @@ impl Cause<'_> {
             Self::MirrorDamaged => "mirror_damaged",
             Self::MirrorBehind => "mirror_behind",
             Self::FailingBack => "failing_back",
+            Self::NotVisible(_) => "not_visible",
         }
     }
 
@@ -112,22 +138,29 @@ impl Cause<'_> {
         let alert = format!("Follow the remedy of its alert: `bursar alert list --filter subject=archive:{archive}`.");
         let credential = format!("`bursar credential add id:{device} --destination id:{destination} --out DIRECTORY`");
         let mirror = format!("`bursar protection --destination id:{destination}`");
+        let meanwhile = |standby| match standby {
+            Standby::Ready => format!(
+                " Meanwhile, restore from the mirror: `bursar credential add id:{device} --mirror --out DIRECTORY`. If the home is \
+                 lost for good: `bursar archive promote {archive}`."
+            ),
+            Standby::NoMirror | Standby::Unreachable => String::new(),
+        };
         match self {
             Self::ArchiveLost { has_mirror: true } => format!("Promote its mirror: `bursar archive promote {archive}`."),
             Self::ArchiveLost { has_mirror: false } => {
-                "Attach its disk again with `bursar store-point attach`. If the disk is gone, back up to a new archive."
-                    .to_owned()
+                format!(
+                    "Attach its disk again with `bursar store-point attach`. If the disk is gone, back up to a new archive, and give \
+                     this one up: `bursar archive purge {archive}`."
+                )
             }
             Self::Damage(_) => format!("A mirror repairs damaged objects by itself. If the damage stays: {alert}"),
             Self::Healing(_) | Self::MassDeletion | Self::DataVanished => alert,
-            Self::ServerOffline(server) => format!(
-                "Bring the server back: `bursar server show id:{}`. If it is lost, replace it, or promote the mirror.",
-                server.0
-            ),
-            Self::StorePointOffline(id) => format!(
-                "Bring the disk back: `bursar store-point show id:{}`. If it is lost, promote the mirror, if there is one.",
-                id.0
-            ),
+            Self::ServerOffline(_, standby) => {
+                format!("Start the server: `bursar doctor` on its machine shows what it lacks.{}", meanwhile(standby))
+            }
+            Self::StorePointOffline(id, standby) => {
+                format!("Bring the disk back: `bursar store-point show id:{}` has the reason.{}", id.0, meanwhile(standby))
+            }
             Self::StorePointFull(id) => {
                 format!("Make room, or move the archive: `bursar store-point show id:{}`. Restores still work.", id.0)
             }
@@ -143,11 +176,16 @@ impl Cause<'_> {
             }
             Self::Files(cause) => cause.remedy().to_string().replace("DEVICE", &archive.to_string()),
             Self::NoCredential => format!("Give the device new files: {credential}. If it is no longer in use, deactivate it."),
+            Self::CredentialUnused => "Copy the new files to the device, and run a backup there.".to_owned(),
             Self::SecretRevoked => format!("Run `bursar device replace-secret id:{device}`, and enroll the device again."),
             Self::ArchiveFull => {
                 format!("Run `restic forget --prune` on the device, or raise the quota: `bursar archive quota {archive} SIZE`.")
             }
             Self::NoArchive => format!("Give it one: `bursar credential add id:{device} --destination NAME --out DIRECTORY`."),
+            Self::NotInitialized => {
+                "Install its kit on the device, or run `restic init` and `restic backup` there with its files.".to_owned()
+            }
+            Self::NotVisible(_) => "Ask an operator of that site.".to_owned(),
             Self::NoBackup => "Run a backup on the device, and read its output.".to_owned(),
             Self::BackupTooOld | Self::NoContact => {
                 "Run a backup on the device, and read its output. If it is no longer in use, deactivate it.".to_owned()
@@ -171,8 +209,8 @@ impl fmt::Display for Cause<'_> {
             Self::Healing(healing) => healing.fmt(f),
             Self::MassDeletion => f.write_str("most of its backups, or the last key, were deleted"),
             Self::DataVanished => f.write_str("backup data has vanished from its server"),
-            Self::ServerOffline(server) => write!(f, "{server} is offline"),
-            Self::StorePointOffline(store_point) => write!(f, "{store_point:#} is offline"),
+            Self::ServerOffline(server, standby) => write!(f, "{server} is offline{}", standby.clause()),
+            Self::StorePointOffline(store_point, standby) => write!(f, "{store_point:#} is offline{}", standby.clause()),
             Self::StorePointFull(store_point) => write!(f, "{store_point:#} is full"),
             Self::InboundBackupOff(store_point) => write!(f, "inbound backup is off on {store_point}"),
             Self::Rebuilding => f.write_str("its archive is being rebuilt from the mirror"),
@@ -180,10 +218,13 @@ impl fmt::Display for Cause<'_> {
             Self::AddressOffline(server) => write!(f, "its URL names {server}, which is offline"),
             Self::Files(cause) => cause.fmt(f),
             Self::NoCredential => f.write_str("it has no credential that can back up"),
+            Self::CredentialUnused => f.write_str("it has not used its new credential yet"),
             Self::SecretRevoked => f.write_str("its secret is revoked"),
             Self::ArchiveFull => f.write_str("its archive has reached its quota, or the limit of objects"),
             Self::NoArchive => f.write_str("it has no archive"),
-            Self::NoBackup => f.write_str("its archive has no backup"),
+            Self::NotInitialized => f.write_str("its repository is not initialised"),
+            Self::NoBackup => f.write_str("its archive has no complete backup"),
+            Self::NotVisible(_) => f.write_str("an archive that you may not see has a fault"),
             Self::BackupTooOld => f.write_str("its last backup is older than its group allows"),
             Self::NoContact => f.write_str("its last check-in is older than its group allows for a backup"),
             Self::NotMirrored => f.write_str("its destination has no mirror"),

@@ -50,7 +50,7 @@ pub struct SpaceUse {
 }
 
 impl<'s> Report<'s> {
-    /// Visits all devices and alerts. `includes` selects the devices, the destinations and the alerts.
+    /// Visits all devices and alerts. `includes` selects the devices, the archives, the destinations and the alerts.
     pub fn of(grader: Grader<'s>, includes: impl Fn(ObjectRef) -> bool) -> Self {
         let state = grader.state;
         let since = Timestamp(grader.now.0.saturating_sub(REPORTED_DAYS * DAY_MS));
@@ -62,7 +62,8 @@ impl<'s> Report<'s> {
             }
         }
         let is_included = |device: DeviceId| includes(device.into());
-        let devices = grader.all().filter(|it| is_included(it.device.id)).inspect(|protection| {
+        let devices = grader.all().filter(|it| is_included(it.device.id));
+        let devices = devices.map(|it| it.limited_to(state, |archive| includes(archive.id.into()))).inspect(|protection| {
             if let Some(site) = protection.archive.and_then(|archive| site_of(archive.destination)) {
                 sites.entry(site).or_default().devices.add(protection.grade());
             }

@@ -10,7 +10,7 @@ use crate::{
     store_point,
 };
 
-use super::{Cause, Grader};
+use super::{Cause, Grader, Standby};
 
 /// The archive must be in use.
 pub(super) fn cause_in<'s>(grader: Grader<'s>, device: &Device, archive: &'s Archive) -> Option<Cause<'s>> {
@@ -49,7 +49,12 @@ fn unreachable(grader: Grader<'_>, archive: &Archive) -> Option<Cause<'static>> 
     let home = state.store_points().get(archive.home.store_point)?;
     if home.condition != store_point::Condition::Online {
         let is_server_online = state.servers().get(home.server).is_some_and(|row| row.condition == server::Condition::Online);
-        return Some(if is_server_online { Cause::StorePointOffline(home.id) } else { Cause::ServerOffline(home.server) });
+        let standby = standby(state, archive);
+        return Some(if is_server_online {
+            Cause::StorePointOffline(home.id, standby)
+        } else {
+            Cause::ServerOffline(home.server, standby)
+        });
     }
     if home.is_full() || home.inventory.write_obstacle.is_some() {
         return Some(Cause::StorePointFull(home.id));
@@ -68,6 +73,14 @@ fn unreachable(grader: Grader<'_>, archive: &Archive) -> Option<Cause<'static>> 
     grader.offline.0.get(address).map(|server| Cause::AddressOffline(*server))
 }
 
+fn standby(state: &State, archive: &Archive) -> Standby {
+    match mirror::promotable(state, archive).filter(|copy| copy.is_complete_mirror()) {
+        Some(copy) if store_point::is_readable(state, copy.home.store_point) => Standby::Ready,
+        Some(_) => Standby::Unreachable,
+        None => Standby::NoMirror,
+    }
+}
+
 /// The credential with which the device has last backed up, or else the newest one that can.
 fn credential_in_use(repository: &Repository) -> Option<&Credential> {
     let writers = repository.credentials.iter().filter(|credential| credential.access.can_add());
@@ -83,8 +96,11 @@ fn locked_out<'s>(state: &'s State, device: &Device, archive: &'s Archive) -> Op
     if let Some(lockout) = lockout::of_archive(state, archive).into_iter().find(stops_backups) {
         return Some(Cause::Files(lockout.cause));
     }
-    if credential_in_use(repository).is_none() {
-        return Some(Cause::NoCredential);
+    let Some(credential) = credential_in_use(repository) else { return Some(Cause::NoCredential) };
+    let is_unused = repository.files_of(credential).is_some_and(|files| files.last_used_at.is_none());
+    let has_only_later_credentials = |at| repository.credentials.iter().all(|it| !it.access.can_add() || it.issued_at > at);
+    if is_unused && repository.last_backup_at.is_some_and(has_only_later_credentials) {
+        return Some(Cause::CredentialUnused);
     }
     repository::is_full(state, archive, repository).then_some(Cause::ArchiveFull)
 }
@@ -95,6 +111,7 @@ fn not_backed_up(grader: Grader<'_>, device: &Device, archive: &Archive) -> Opti
     match archive.repository.as_deref() {
         Some(repository) => match repository.last_backup_at {
             Some(at) if repository.usage.snapshots > 0 => is_late(grader.now.since_ms(at)).then_some(Cause::BackupTooOld),
+            _ if repository.usage.initialized.is_none() => Some(Cause::NotInitialized),
             _ => Some(Cause::NoBackup),
         },
         None if archive.status == Status::Creating || archive.size == archive::Size::default() => Some(Cause::NoBackup),

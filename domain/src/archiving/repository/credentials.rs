@@ -4,10 +4,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     access::{Place, Required, check_required},
+    actor::Actor,
     archive::{self, Archive, CopyId, PlacementReason, TicketKey},
     cursor::{Cursor, Epoch},
     decision::{Outcome, Reply},
     device,
+    device_protection::archives_of,
     draft::Draft,
     hash::Hash,
     ids::ArchiveGuid,
@@ -119,6 +121,12 @@ pub(crate) fn issue(draft: &mut Draft<'_>, issuance: &Issuance) -> Outcome {
     let can_add = access.can_add() || matches!(holder, Holder::NewDevice { .. });
     let required = required_for(draft.state(), can_add, place);
     check_required(draft.state(), actor, &required)?;
+    if let Holder::Device(device) = *holder
+        && can_add
+        && archive::placed(draft.state(), device, destination).is_none()
+    {
+        check_is_own_device(draft.state(), actor, device)?;
+    }
     let device = match holder {
         Holder::Device(device) => *device,
         Holder::NewDevice { guid, name, group } => device::add(draft, guid, name, *group)?,
@@ -187,6 +195,16 @@ fn required_for(state: &State, can_add: bool, place: Place) -> Required {
         return Required::permission(Permission::DeviceEdit, Place::FLEET);
     }
     Required::permission(if can_add { Permission::CredentialBackup } else { Permission::CredentialRestore }, place)
+}
+
+/// A further archive changes the state of a device, and keeps a mirror in that destination from taking over. So a site that holds only
+/// a mirror of the device, or nothing, may not give it one.
+fn check_is_own_device(state: &State, actor: Actor, device: DeviceId) -> Result<(), Rejection> {
+    let check_at = |place| check_required(state, actor, &required_for(state, true, place));
+    if archives_of(state, device).any(|own| check_at(Place::of_destination(state, own.destination)).is_ok()) {
+        return Ok(());
+    }
+    check_at(Place::FLEET)
 }
 
 pub(crate) fn required_to_revoke(state: &State, id: ArchiveId, credential: u32) -> Required {

@@ -26,7 +26,7 @@ pub struct Usage {
     pub snapshots: u64,
     /// When the newest snapshot arrived that is not in the trash.
     pub last_snapshot: Option<Timestamp>,
-    /// The bytes that arrived for that snapshot: since the one before it.
+    /// The bytes that arrived for that snapshot, since the one before it. With a [`doubt`](Self::doubt), those of the last backup.
     pub received_bytes: u64,
     /// The latest deletion in the trash.
     pub last_deletion: Option<Timestamp>,

@@ -108,6 +108,31 @@ rules! {
         given.when(ADMINISTRATOR, remove.into()).with_key("remove").then([channel::Event::Removed { channel: CHANNEL }.into()]);
     }
 
+    fn weekly_report_is_recorded_once_a_week_and_retried_with_pauses() {
+        let turn_on = || Command::from(channel::Command::SetWeeklyReport { channel: CHANNEL, enabled: true });
+        let record = |error: Option<&str>| {
+            Command::from(channel::Command::RecordReport { channel: CHANNEL, reached: Vec::new(), error: error.map(str::to_owned) })
+        };
+        a_cluster().at_level(Level::SIXTH).when(ADMINISTRATOR, turn_on()).refused("level_required");
+        let with_webhook = a_cluster().at_level(Level::SEVENTH).and([webhook_created()]);
+        with_webhook.when(ADMINISTRATOR, turn_on()).refused("invalid_field").for_field("enabled", FieldFault::NotApplicable);
+
+        let given = a_cluster().at_level(Level::SEVENTH).when(ADMINISTRATOR, mail(mail_values())).then_kinds(&["channel.created"]);
+        let mut given = given.returns(Effect::Created, CHANNEL);
+        let steps: [(Actor, u64, Command, &[&str]); 6] = [
+            (ADMINISTRATOR, 0, turn_on(), &["channel.weekly_report_set"]),
+            (DUTY, 0, record(Some("try later")), &["channel.report_failed"]),
+            (DUTY, 999, record(None), &[]),
+            (DUTY, 1, record(None), &["channel.report_sent"]),
+            (DUTY, 1, record(None), &[]),
+            (DUTY, 7 * 24 * HOUR_MS, record(None), &["channel.report_sent"]),
+        ];
+        for (number, (actor, pause_ms, command, events)) in steps.into_iter().enumerate() {
+            let effect = if events.is_empty() { Effect::Unchanged } else { Effect::Changed };
+            given = given.later(pause_ms).when(actor, command).with_key(&format!("step-{number}")).then_kinds(events).returns(effect, CHANNEL);
+        }
+    }
+
     fn invalid_channel_is_refused() {
         let text = |text: &str| Some(text.to_owned());
         let to = |address: &str| Change { addresses: Some(vec![address.to_owned()]), ..mail_values() };

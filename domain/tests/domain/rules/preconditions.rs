@@ -190,7 +190,7 @@ fn permissions_are_enforced_for_every_command() {
             vec!["node", "another node"]
         }
         "cluster.apply_retention" => vec!["retention duty"],
-        "notification.enqueue" | "notification.record_attempt" => vec!["notification duty"],
+        "notification.enqueue" | "notification.record_attempt" | "channel.record_report" => vec!["notification duty"],
         "token.issue" => vec!["founder", "administrator", "user"],
         "token.issue_to_service" => vec!["founder", "administrator"],
         "token.sign_in" | "token.sign_in_with_code" => vec!["signing in"],

@@ -10,16 +10,14 @@ use bursar_domain::{
     AlertId, ChannelId, Event, NotificationId, ObjectRef, Record, State, Timestamp,
     alert::{Alert, Condition, Kind},
     alert_settings,
-    channel::{self, Channel},
+    channel::{self, Channel, WeeklyReport},
     notification::{self, AttemptResult, Status, Topic},
 };
 
 use super::{InvariantViolation, Journals, broken};
-use crate::system::receivers::Attempts;
+use crate::system::receivers::{Attempts, REPORT_KEY};
 
 const NAME: &str = "notifications-arrive";
-/// In the keys of weekly reports, which do not pass through the outbox.
-const REPORT: &str = "-report-";
 
 /// The messages according to the journal.
 #[derive(Debug, Default)]
@@ -52,7 +50,7 @@ impl Notifications {
 
     fn check_record(&mut self, record: &Record, attempts: &Attempts) -> Result<(), String> {
         if let Event::Channel(channel::Event::ReportSent { channel }) = record.event
-            && !attempts.arrived.iter().chain(&attempts.refused).any(|key| key.contains(&format!("{REPORT}{}-", channel.0)))
+            && !attempts.arrived.iter().chain(&attempts.refused).any(|key| key.contains(&format!("{REPORT_KEY}{}-", channel.0)))
         {
             return Err(format!("revision {} records a weekly report that no receiver has got", record.revision));
         }
@@ -86,7 +84,7 @@ impl Notifications {
     /// Checks a fleet that had a leader and working channels for some time. `now` is the correct time.
     pub(super) fn check_final(&self, state: &State, attempts: &Attempts, now: Timestamp) -> Result<(), InvariantViolation> {
         let was_enqueued = |sent: &String| self.keys.values().chain(&self.former_keys).any(|key| key == sent);
-        if let Some(key) = attempts.contents.keys().find(|sent| !was_enqueued(sent) && !sent.contains(REPORT)) {
+        if let Some(key) = attempts.contents.keys().find(|sent| !was_enqueued(sent) && !sent.contains(REPORT_KEY)) {
             return Err(broken(NAME, format!("a message with the key {key} was sent, but never enqueued")));
         }
         // The receivers refuse no single recipient, so all must have got a mail, unless the rest of it was refused.
@@ -104,7 +102,9 @@ impl Notifications {
                 let detail = format!("{} of {} is pending after {attempts} attempts, failure: {failure:?}", row.id, channel.id);
                 return Err(broken(NAME, detail));
             }
-            if let Some(report) = channel.weekly_report.as_ref().filter(|report| report.sent_at.is_none()) {
+            let is_overdue =
+                |report: &&WeeklyReport| report.sent_at.is_none() && report.failure.as_ref().is_none_or(|it| it.retry_at < now);
+            if let Some(report) = channel.weekly_report.as_ref().filter(is_overdue) {
                 return Err(broken(NAME, format!("the first weekly report of {} is not sent: {:?}", channel.id, report.failure)));
             }
             if let Some(alert) = state.alerts().iter().find(|alert| self.is_due(state, channel, alert, now)) {

@@ -85,30 +85,30 @@ impl Production {
         Ok(())
     }
 
-    /// `protection-is-true`: without faults, a device that is shown as able to back up does so within a minute, or is shown otherwise.
+    /// `protection-is-true`: within a minute, the state of each device agrees with the outcome of its backups. Machines can be down.
     pub(super) async fn check_protection(&self, simulation: &Simulation) -> Result<(), InvariantViolation> {
         let repositories = self.workload().backups().repositories.len();
         for client in (0..).take(repositories) {
             let deadline = Instant::now() + SHOWN_WITHIN;
             for subject in 1.. {
+                let worker = self.worker(client);
+                worker.lock().await.distribute_ca().await;
                 let backup = Operation { at_ms: simulation.plan.duration_ms, client, action: Action::BackUp, subject };
-                let outcome = self.checking(simulation, carry_out(&self.worker(client), simulation, backup)).await?;
+                let outcome = self.checking(simulation, carry_out(&worker, simulation, backup)).await?;
                 let operator = self.special_worker(simulation, REPOSITORY_OPERATOR);
                 let read = async { operator.lock().await.shown_protection(client as usize).await };
                 let shown = self.checking(simulation, read).await?;
-                if outcome == OperationOutcome::Done || shown.is_some_and(|state| state <= ProtectionState::LockedOut) {
+                if shown.as_ref().is_some_and(|shown| agrees(shown.state, &outcome)) {
                     break;
                 }
                 if Instant::now() >= deadline {
-                    let detail =
-                        format_args!("the backup of repository {client} is {outcome}, but its device is shown as {shown:?}");
+                    let detail = format_args!("the backup of repository {client} is {outcome}, but its device has {shown:?}");
                     return Err(InvariantViolation::new("protection-is-true", detail));
                 }
-                self.check_during(simulation, SHOWN_WITHIN / 10).await?;
+                self.check_during(simulation, SHOWN_WITHIN / 20).await?;
             }
         }
-        // The mirrors must get these backups too.
-        if repositories > 0 { self.wait_for_moves(simulation).await } else { Ok(()) }
+        Ok(())
     }
 
     /// Damages an object in its home, if a leftover that is not yet being deleted has it too.
@@ -196,4 +196,9 @@ pub(super) fn damage_file(
         Accident::FlippedBit => disks.flip_bit(&directory.join(file), bit),
         Accident::VanishedFile => disks.volumes().open(&directory)?.remove(file),
     }
+}
+
+/// A device that is damaged or locked out can still make some backups, for instance small ones below its quota.
+fn agrees(shown: ProtectionState, backup: &OperationOutcome) -> bool {
+    if *backup == OperationOutcome::Done { shown != ProtectionState::Unreachable } else { shown <= ProtectionState::LockedOut }
 }

@@ -6,7 +6,7 @@ use bursar_domain::{ArchiveId, DeviceId, Timestamp};
 use bursar_wire::alerts::{Alert, AlertCondition};
 use bursar_wire::certificates::Certificates;
 use bursar_wire::client::{Answer, ClientError};
-use bursar_wire::device_protection::{DeviceDetails, ProtectionState};
+use bursar_wire::device_protection::{DeviceDetails, DeviceProtection};
 use bursar_wire::query::{ListQuery, ReadQuery};
 use bursar_wire::repositories::{
     AddDevice, CredentialAccess, CredentialList, CredentialStatus, IssuedCredential, RequestCredential, RollBack,
@@ -98,11 +98,11 @@ impl Worker {
         }
     }
 
-    /// The state that the API shows for the device of a repository.
-    pub(crate) async fn shown_protection(&self, number: usize) -> Option<ProtectionState> {
+    /// What the API shows for the device of a repository.
+    pub(crate) async fn shown_protection(&self, number: usize) -> Option<DeviceProtection> {
         let query = ListQuery { filter: Some(format!("name={}", device_name(number))), ..ListQuery::default() };
         let devices = self.client.page::<DeviceDetails>("devices", &query).await.ok()?;
-        Some(devices.items.first()?.protection.as_ref()?.state)
+        devices.items.into_iter().next()?.protection
     }
 
     pub(crate) async fn is_listed_as_locked_out(&self, number: usize) -> bool {

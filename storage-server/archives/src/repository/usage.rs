@@ -16,9 +16,8 @@ impl Catalogue {
     /// Deletions up to `accepted_until` do not count as mass deletions. Nor do those up to `complete_from`: of these, the copy has only
     /// what restore points need.
     pub(crate) fn usage(&self, expiry: &Expiry, accepted_until: Timestamp, complete_from: Timestamp) -> Usage {
-        let snapshots = self.of_kind(ObjectKind::Snapshots).map(Object::arrived).collect();
         let last_snapshot = self.last_visible_snapshot();
-        let received_bytes = last_snapshot.map_or(0, |last| self.timeline().bytes_of_backup(last, &snapshots));
+        let received_bytes = self.received_with(last_snapshot);
         let is_only_in_trash =
             |snapshot: &Object<'_>| !snapshot.is_in_any(&expiry.points) && self.find(snapshot.key(), None).is_none();
         let hidden = self.of_kind(ObjectKind::Snapshots).filter(|snapshot| snapshot.deleted() > Some(expiry.horizon));
@@ -41,6 +40,12 @@ impl Catalogue {
             gap_until: None,
             doubt: None,
         }
+    }
+
+    /// The bytes that have arrived for the snapshot with this time.
+    pub(super) fn received_with(&self, snapshot: Option<Timestamp>) -> u64 {
+        let snapshots = self.of_kind(ObjectKind::Snapshots).map(Object::arrived).collect();
+        snapshot.map_or(0, |snapshot| self.timeline().bytes_of_backup(snapshot, &snapshots))
     }
 
     pub(super) fn last_visible_snapshot(&self) -> Option<Timestamp> {

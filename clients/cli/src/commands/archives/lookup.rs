@@ -97,11 +97,10 @@ impl ArchiveReference {
         let device = self.archive.strip_prefix("device:").unwrap_or(&self.archive);
         match session.find_in::<DeviceDetails>(version, device).await {
             Ok(device) => list(format!("device={}", device.id)).await,
-            Err(failure) if failure.exit == Exit::NotFound => Ok(Vec::new()),
-            // Devices belong to the whole fleet, but the users of a site see the names on its archives.
-            Err(failure) if failure.token_fault == Some(TokenFault::Insufficient) => match device.parse::<u64>() {
-                Ok(id) => list(format!("device={id}")).await,
-                Err(_) => list(format!("device_name={device}")).await,
+            Err(failure) if may_be_at_own_site(&failure) => match list(condition_for_device(device)).await {
+                // Nodes of older releases refuse the filter.
+                Err(refusal) if refusal.exit == Exit::Usage && failure.exit == Exit::NotFound => Ok(Vec::new()),
+                listed => listed,
             },
             Err(mut failure) if failure.exit == Exit::Usage && !failure.details.is_empty() => {
                 failure.details.iter_mut().filter(|line| line.starts_with("id:")).for_each(|line| line.insert_str(0, "device:"));
@@ -109,6 +108,20 @@ impl ArchiveReference {
             }
             Err(failure) => Err(failure),
         }
+    }
+}
+
+/// Whether the lookup of a device may have failed only because devices belong to the whole fleet. The users of a site see the names on
+/// its archives.
+pub(crate) fn may_be_at_own_site(failure: &Failure) -> bool {
+    failure.exit == Exit::NotFound || failure.token_fault == Some(TokenFault::Insufficient)
+}
+
+/// Selects the archives of a device by its ID or name.
+pub(crate) fn condition_for_device(reference: &str) -> String {
+    match reference.strip_prefix("id:").unwrap_or(reference).parse::<u64>() {
+        Ok(id) => format!("device={id}"),
+        Err(_) => format!("device_name={}", reference.strip_prefix("name:").unwrap_or(reference)),
     }
 }
 

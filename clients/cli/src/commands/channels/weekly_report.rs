@@ -10,7 +10,7 @@ use crate::{
     commands::{on_or_off, switch_parser},
     failure::Failure,
     object::ApiObject,
-    options::EditOptions,
+    options::{EditOptions, VersionOptions},
     output::{self, or_dash},
     session::Session,
 };
@@ -37,6 +37,24 @@ impl WeeklyReportCommand {
         let path = format!("{}/{PART}", channel.api_path());
         let answer = session.client.put(&path, &SetWeeklyReport { enabled }, self.options.change()).await?;
         if self.options.change.dry_run { session.show_dry_run(&answer) } else { show(session, &answer.json()?) }
+    }
+}
+
+pub(super) async fn warn_if_failing(
+    session: &mut Session<'_>,
+    version: &VersionOptions,
+    channel: &Channel,
+) -> Result<(), Failure> {
+    if channel.mail.is_none() {
+        return Ok(());
+    }
+    let answer = session.client.get(&format!("{}/{PART}", channel.api_path()), &version.query()).await;
+    // A node of an older release has no weekly reports.
+    match answer.and_then(|answer| answer.json()) {
+        Ok(WeeklyReport { error: Some(error), .. }) => {
+            session.console.eprintln(&format!("warning: the weekly report fails: {error}"))
+        }
+        _ => Ok(()),
     }
 }
 

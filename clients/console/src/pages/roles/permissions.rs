@@ -42,7 +42,7 @@ impl PermissionEditor {
                 .initial(included)
                 .refused_as(&["permission_missing"]),
             Field::choices(GROUPS, "Add groups", self.groups().into_iter().map(|group| Choice::new(group, group)).collect())
-                .help("A group also includes the permissions that later releases add to it. `*` stands for all.")
+                .help("A group also includes the permissions that later releases add to it. `*` stands for all but `credential`.")
                 .advanced(),
         ]
     }

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, time::Duration};
 use bursar_archives::ArchiveStore;
 use bursar_domain::{
     archive::{CopyId, Report},
-    repository::RestorePolicy,
+    repository::{RestorePolicy, Usage},
 };
 use bursar_protocol::ArchiveRefusal;
 use tokio::time::{Instant, sleep_until};
@@ -44,21 +44,28 @@ pub(super) async fn run(archives: &Archives, store: &ArchiveStore) -> ! {
         for (copy, repository) in changing.iter_mut().filter(|(_, repository)| repository.next_report <= now) {
             // If this task is dropped, the comparison with the ledger notes all repositories again.
             let reported = report(archives, store, *copy).await;
-            repository.has_changed =
-                reported.inspect_err(|error| debug!(%copy, %error, "cannot measure a repository, retrying")).is_err();
+            repository.has_changed = match reported {
+                // If the client has vanished after its snapshot, only time decides that it was a backup.
+                Ok(usage) => usage.and_then(|usage| usage.doubt).is_some_and(|doubt| !doubt.is_rewrite),
+                Err(error) => {
+                    debug!(%copy, %error, "cannot measure a repository, retrying");
+                    true
+                }
+            };
             let interval = (repository.since.elapsed() / INTERVAL_FRACTION).clamp(INTERVAL_MIN, INTERVAL_MAX);
             repository.next_report = Instant::now() + interval;
         }
     }
 }
 
-pub(super) async fn report(archives: &Archives, store: &ArchiveStore, copy: CopyId) -> Result<(), ArchiveRefusal> {
-    let Some(terms) = archives.stores.terms.of_copy(copy) else { return Ok(()) };
+/// Returns what it has reported. That is nothing for a copy without terms.
+pub(super) async fn report(archives: &Archives, store: &ArchiveStore, copy: CopyId) -> Result<Option<Usage>, ArchiveRefusal> {
+    let Some(terms) = archives.stores.terms.of_copy(copy) else { return Ok(None) };
     let is_seventh = archives.has_seventh_level().await;
     let usage = store.usage(&terms).await?;
     archives.reports.queue(Report::Usage { copy, usage: if is_seventh { usage } else { usage.at_sixth_level() } });
     if is_seventh && terms.expiry.restore_policy != RestorePolicy::NONE {
         archives.reports.queue(Report::RestorePoints { copy, terms: terms.issued, kept: store.restore_points(&terms).await? });
     }
-    Ok(())
+    Ok(Some(usage))
 }

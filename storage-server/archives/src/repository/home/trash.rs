@@ -72,7 +72,15 @@ impl ArchiveStore {
             let usage = copy.catalogue().usage(&copy.state().expiry(terms), terms.accepted_until, copy.state().horizon());
             let gap_until = copy.state().gap_until().filter(|until| *until > terms.trash_horizon);
             let doubt = copy.session.rewrites.doubt(usage.last_snapshot);
-            Usage { head: copy.durable_head(), gap_until, doubt, needed_quota: copy.session.needed_quota, ..usage }
+            let received_bytes = doubt.map_or(usage.received_bytes, |doubt| copy.catalogue().received_with(doubt.last_backup));
+            Usage {
+                head: copy.durable_head(),
+                gap_until,
+                doubt,
+                received_bytes,
+                needed_quota: copy.session.needed_quota,
+                ..usage
+            }
         })
         .await
     }

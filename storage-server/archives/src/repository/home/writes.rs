@@ -200,7 +200,11 @@ impl Gate {
     fn deletable(&self, copy: &mut LockedCopy<'_>, pass: &Pass, key: ObjectKey) -> Result<Vec<Stored>, StoreError> {
         let with_key = copy.catalogue().with_key(key);
         let visible: Vec<_> = with_key.filter(|object| object.is_visible(pass.at())).map(|object| object.file).collect();
-        if !visible.is_empty() {
+        if let Some(first) = visible.first() {
+            // The attempt shows that the last snapshot was no backup, also if it is refused.
+            if key.kind == ObjectKind::Snapshots && pass.credential.access.can_add() {
+                copy.session.rewrites.snapshot_deleted(first.arrived);
+            }
             self.check_write(pass, key, |access| access == Access::Backup)?;
             if key.kind != ObjectKind::Locks {
                 self.check_restriction(copy, pass, key)?;
@@ -259,9 +263,6 @@ impl Gate {
             self.report_healing(copy, pass, key.kind);
             self.report_locks(copy);
             return Ok(());
-        }
-        if key.kind == ObjectKind::Snapshots {
-            copy.session.rewrites.snapshot_deleted(visible[0].arrived);
         }
         copy.session.has_deleted = true;
         copy.session.needed_quota = None;
