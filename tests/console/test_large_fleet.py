@@ -4,7 +4,6 @@ import concurrent.futures
 import statistics
 
 import contents
-import fleet as fleets
 import pytest
 import requests
 
@@ -31,23 +30,21 @@ def test_store_points_open_quickly(large_fleet, open_console, capsys):
 
 
 @pytest.mark.timeout(0)
-def test_devices_open_quickly_and_add_no_metrics(many_devices, tmp_path, open_console, capsys):
-    with fleets.demo(tmp_path) as fleet:
+def test_devices_open_quickly_and_add_no_metrics(many_devices, fleet, open_console, capsys):
+    def add(number):
+        fleet.post("devices", name=f"laptop-{number}", destination=contents.MAIN)
 
-        def add(number):
-            fleet.post("devices", name=f"laptop-{number}", destination=contents.MAIN)
+    def series():
+        lines = requests.get(f"{fleet.node.url}/metrics", timeout=60).text.splitlines()
+        return [line for line in lines if not line.startswith(("#", "bursar_http_", "bursar_raft_"))]
 
-        def series():
-            lines = requests.get(f"{fleet.node.url}/metrics", timeout=60).text.splitlines()
-            return [line for line in lines if not line.startswith(("#", "bursar_http_", "bursar_raft_"))]
-
-        add(0)
-        before = len(series())
-        with concurrent.futures.ThreadPoolExecutor(32) as pool:
-            list(pool.map(add, range(1, many_devices)))
-        assert f'bursar_devices{{state="never_backed_up"}} {many_devices}' in series()
-        assert len(series()) == before
-        assert_open_quickly(open_console(fleet), ["/", "/devices", "/devices?filter=state=overdue"], capsys)
+    add(0)
+    before = len(series())
+    with concurrent.futures.ThreadPoolExecutor(32) as pool:
+        list(pool.map(add, range(1, many_devices)))
+    assert f'bursar_devices{{state="never_backed_up"}} {many_devices}' in series()
+    assert len(series()) == before
+    assert_open_quickly(open_console(fleet), ["/", "/devices", "/devices?filter=state=overdue"], capsys)
 
 
 def assert_open_quickly(console, paths, capsys):

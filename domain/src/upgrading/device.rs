@@ -153,8 +153,14 @@ impl Row for Device {
 
 /// Whether several devices have this name.
 pub(crate) fn is_name_shared(state: &State, name: &Name) -> bool {
+    with_name(state, name).nth(1).is_some()
+}
+
+/// The devices with this name, ignoring the case of ASCII letters.
+fn with_name(state: &State, name: &Name) -> impl Iterator<Item = DeviceId> {
     let name = name.folded();
-    state.devices().names(format!("{name}\0")..format!("{name}\u{1}")).nth(1).is_some()
+    let keys = state.devices().names(format!("{name}\0")..format!("{name}\u{1}"));
+    keys.filter_map(|key| key.rsplit('\0').next()?.parse().ok()).map(DeviceId)
 }
 
 impl Noun for Device {

@@ -6,6 +6,8 @@ mod running;
 mod setup;
 mod space;
 
+use futures_util::future::try_join;
+
 use super::protection;
 use crate::{
     context::Context,
@@ -33,11 +35,12 @@ pub(super) const AREA: Area = Area {
 };
 
 async fn show(context: &Context) -> Result<Page> {
-    let protection = protection::of_fleet(context).await?;
+    // Each visits all archives.
+    let (protection, devices) = try_join(protection::of_fleet(context), backups::read_devices(context)).await?;
     let sections = [
         setup::section(context).await?,
         health::card(context).await?,
-        backups::card(context, protection.as_ref()).await?,
+        devices.map(|devices| backups::card(context, devices, protection.as_ref())),
         space::card(context).await?,
         running::card(context, protection.as_ref().map(|details| &details.protection)).await?,
     ];

@@ -85,8 +85,8 @@ pub(crate) fn add(draft: &mut Draft<'_>, guid: &str, name: &str, group: Option<D
     if let Some(holder) = state.devices().find(&guid.comparison_key()) {
         return Err(Rejection::NameTaken { name: guid.to_string(), holder: holder.id.into() });
     }
-    if let Some(holder) = state.devices().iter().find(|device| device.name.as_str().eq_ignore_ascii_case(name.as_str())) {
-        return Err(Rejection::NameTaken { name: name.to_string(), holder: holder.id.into() });
+    if let Some(holder) = super::with_name(state, &name).min() {
+        return Err(Rejection::NameTaken { name: name.to_string(), holder: holder.into() });
     }
     check_count("devices", state.devices().len() + 1, DEVICES_MAX)?;
     check_group(state, group)?;

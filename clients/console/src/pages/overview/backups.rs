@@ -15,11 +15,16 @@ use crate::{
 
 const DEVICES_MAX: usize = 3;
 
-pub(super) async fn card(context: &Context, protection: Option<&ProtectionDetails>) -> Result<Option<Section>> {
+/// `None` if the user may not see them.
+pub(super) async fn read_devices(context: &Context) -> Result<Option<ProtectionSummary>> {
     if !context.can(Permission::StorePointRead) {
         return Ok(None);
     }
-    let ProtectionSummary { mut states, worst } = context.read("device-protection").await?;
+    context.read("device-protection").await.map(Some)
+}
+
+pub(super) fn card(context: &Context, devices: ProtectionSummary, protection: Option<&ProtectionDetails>) -> Section {
+    let ProtectionSummary { mut states, worst } = devices;
     states.retain(|count| count.state != ProtectionState::Deactivated);
     let active = worst.iter().filter(|device| device.protection.state != ProtectionState::Deactivated);
     let devices = active.take(DEVICES_MAX).map(|it| device(context, it));
@@ -31,7 +36,7 @@ pub(super) async fn card(context: &Context, protection: Option<&ProtectionDetail
     if states.len() > 1 {
         card = card.text(device_protection::bar(&states).and(device_protection::legend(&states)));
     }
-    Ok(Some(card.rows(devices.chain(protection.into_iter().flat_map(second_copies)))))
+    card.rows(devices.chain(protection.into_iter().flat_map(second_copies)))
 }
 
 /// It names the worst state.
