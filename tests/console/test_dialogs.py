@@ -402,6 +402,12 @@ def mirror_cases(fleet):
         contents.wait_for_mirror(fleet, archive["id"])
     issued = {"clock": ["issued_at"], "random": ["guid", "copy", "secret", "issued", "terms", "link"]}
     yield Case("issue-credential?id=1", {"destination": MAIN, "access": "restore", "mirror": True}, **issued)
+    yield Case("restore-device?id=1", {"mirror": True}, **issued)
+    # The dialog begins with the destination of the newest archive.
+    twice = fleet.post("devices", name="twice", destination=MAIN)["archive"]
+    contents.wait_for_mirror(fleet, twice["id"])
+    contents.wait_for_archive(fleet, fleet.post(f"devices/{twice['device']}/credentials", destination=offsite)["archive"]["id"])
+    yield Case(f"restore-device?id={twice['device']}", {"destination": MAIN}, **issued)
 
     spare = contents.add_store_point(fleet, 1, "Spare")
     fleet.wait_for_state(f"store-points/{spare}", "online")
