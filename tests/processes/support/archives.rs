@@ -10,7 +10,7 @@ use std::{
 use bursar_archives::{ArchiveClient, ClientError, Endpoint};
 use bursar_domain::ServerId;
 use bursar_net::{ClusterId, SystemClock, TcpNetwork, TlsTransport};
-use bursar_protocol::{ByteRange, ObjectInfo, ObjectName, SignedTicket};
+use bursar_protocol::{ArchiveRefusalCode, ByteRange, ObjectInfo, ObjectName, SignedTicket};
 use bursar_wire::{
     archives::{Archive, ArchiveState, ArchiveTicket, PlaceArchive, RequestTicket, TicketAccess},
     client::{Change, Client},
@@ -222,11 +222,16 @@ pub async fn fill(client: &Client, archive: u64, sizes: &[usize]) -> Objects {
 pub async fn assert_restorable(client: &Client, archive: u64, objects: &Objects) {
     let mut restore = connect(client, archive, TicketAccess::Restore).await;
     for (name, object) in objects {
-        let mut contents = Vec::new();
-        restore
-            .get(name, ByteRange::ALL, &mut contents)
-            .await
-            .unwrap_or_else(|error| panic!("archive {archive}, {name}: {error}"));
+        // A ticket can reach a server before the event with the key for it. Like the reference client, this retries then.
+        let contents = until("the server is no longer busy", async || {
+            let mut contents = Vec::new();
+            match restore.get(name, ByteRange::ALL, &mut contents).await {
+                Ok(_) => Some(contents),
+                Err(error) if error.code() == Some(ArchiveRefusalCode::ServerBusy) => None,
+                Err(error) => panic!("archive {archive}, {name}: {error}"),
+            }
+        })
+        .await;
         assert_eq!(ObjectInfo::of(name.clone(), &contents), *object, "archive {archive}");
     }
 }
