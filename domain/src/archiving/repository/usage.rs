@@ -1,5 +1,7 @@
 //! What a home reports about a repository. It cannot decrypt anything, so all of it follows from the sizes and times of objects.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -63,6 +65,11 @@ pub struct Doubt {
     pub last_backup: Option<Timestamp>,
     /// `false` while the run has neither deleted a snapshot nor ended.
     pub is_rewrite: bool,
+}
+
+impl Doubt {
+    /// restic deletes the former snapshot with its next request. After this time, the new one counts as a backup.
+    pub const DELETION_TIMEOUT: Duration = Duration::from_secs(60);
 }
 
 /// How far the journal of a copy has come. A *run* is a series of changes by one process, and its numbers continue those of the

@@ -1,12 +1,7 @@
 //! Tells the snapshots of `restic tag` and `restic rewrite --forget` from backups. See [`Doubt`].
 
-use std::time::Duration;
-
 use bursar_domain::{Timestamp, repository::Doubt};
 use tokio::time::Instant;
-
-/// restic deletes the former snapshot with its next request.
-const DELETION_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// It is not stored. The ledger remembers what was reported.
 #[derive(Clone, Copy, Default)]
@@ -43,7 +38,7 @@ impl Rewrites {
     }
 
     pub(super) fn snapshot_deleted(&mut self, arrived: Timestamp) {
-        let replaces_it = |new: &mut Undecided| arrived < new.arrived && new.stored_at.elapsed() < DELETION_TIMEOUT;
+        let replaces_it = |new: &mut Undecided| arrived < new.arrived && new.stored_at.elapsed() < Doubt::DELETION_TIMEOUT;
         if let Some(rewrite) = self.undecided.take_if(replaces_it) {
             self.known = Some(rewrite.series);
         }
@@ -57,7 +52,7 @@ impl Rewrites {
 
     pub(super) fn doubt(&self, last_snapshot: Option<Timestamp>) -> Option<Doubt> {
         let series = match self.undecided {
-            Some(new) if new.stored_at.elapsed() >= DELETION_TIMEOUT => return None,
+            Some(new) if new.stored_at.elapsed() >= Doubt::DELETION_TIMEOUT => return None,
             Some(new) => new.series,
             None => self.known?,
         };

@@ -2,12 +2,15 @@
 //!
 //! A backup is reported within a second. A prune deletes for hours, so the reports of a repository that keeps changing get rarer.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use bursar_archives::ArchiveStore;
 use bursar_domain::{
     archive::{CopyId, Report},
-    repository::{RestorePolicy, Usage},
+    repository::{Doubt, RestorePolicy, Usage},
 };
 use bursar_protocol::ArchiveRefusal;
 use tokio::time::{Instant, sleep_until};
@@ -29,29 +32,34 @@ struct Changing {
 
 pub(super) async fn run(archives: &Archives, store: &ArchiveStore) -> ! {
     let mut changing: BTreeMap<CopyId, Changing> = BTreeMap::new();
+    // If a client has vanished after its snapshot, only time decides that it was a backup.
+    let mut decided_at: BTreeMap<CopyId, Instant> = BTreeMap::new();
     loop {
-        let next = changing.values().map(|repository| repository.next_report).min();
-        tokio::select! {
+        let next = changing.values().map(|repository| repository.next_report).chain(decided_at.values().copied()).min();
+        let mut changed = tokio::select! {
             biased;
-            () = sleep_until(next.unwrap_or_else(Instant::now)), if next.is_some() => {}
-            changed = store.changed_usage() => for copy in changed {
-                let now = Instant::now();
-                changing.entry(copy).or_insert(Changing { since: now, next_report: now, has_changed: true }).has_changed = true;
-            },
-        }
+            () = sleep_until(next.unwrap_or_else(Instant::now)), if next.is_some() => BTreeSet::new(),
+            changed = store.changed_usage() => changed,
+        };
         let now = Instant::now();
+        changed.extend(decided_at.extract_if(.., |_, at| *at <= now).map(|(copy, _)| copy));
+        for copy in changed {
+            changing.entry(copy).or_insert(Changing { since: now, next_report: now, has_changed: true }).has_changed = true;
+        }
         changing.retain(|_, repository| repository.has_changed || repository.next_report > now);
         for (copy, repository) in changing.iter_mut().filter(|(_, repository)| repository.next_report <= now) {
             // If this task is dropped, the comparison with the ledger notes all repositories again.
             let reported = report(archives, store, *copy).await;
-            repository.has_changed = match reported {
-                // If the client has vanished after its snapshot, only time decides that it was a backup.
-                Ok(usage) => usage.and_then(|usage| usage.doubt).is_some_and(|doubt| !doubt.is_rewrite),
-                Err(error) => {
-                    debug!(%copy, %error, "cannot measure a repository, retrying");
-                    true
+            repository.has_changed = reported.is_err();
+            match reported {
+                Ok(Some(Usage { doubt: Some(Doubt { is_rewrite: false, .. }), .. })) => {
+                    decided_at.insert(*copy, Instant::now() + Doubt::DELETION_TIMEOUT);
                 }
-            };
+                Ok(_) => {
+                    decided_at.remove(copy);
+                }
+                Err(error) => debug!(%copy, %error, "cannot measure a repository, retrying"),
+            }
             let interval = (repository.since.elapsed() / INTERVAL_FRACTION).clamp(INTERVAL_MIN, INTERVAL_MAX);
             repository.next_report = Instant::now() + interval;
         }
@@ -62,8 +70,9 @@ pub(super) async fn run(archives: &Archives, store: &ArchiveStore) -> ! {
 pub(super) async fn report(archives: &Archives, store: &ArchiveStore, copy: CopyId) -> Result<Option<Usage>, ArchiveRefusal> {
     let Some(terms) = archives.stores.terms.of_copy(copy) else { return Ok(None) };
     let is_seventh = archives.has_seventh_level().await;
-    let usage = store.usage(&terms).await?;
-    archives.reports.queue(Report::Usage { copy, usage: if is_seventh { usage } else { usage.at_sixth_level() } });
+    let measured = store.usage(&terms).await?;
+    let usage = if is_seventh { measured } else { measured.at_sixth_level() };
+    archives.reports.queue(Report::Usage { copy, usage });
     if is_seventh && terms.expiry.restore_policy != RestorePolicy::NONE {
         archives.reports.queue(Report::RestorePoints { copy, terms: terms.issued, kept: store.restore_points(&terms).await? });
     }
