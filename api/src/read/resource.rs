@@ -12,7 +12,7 @@ use axum::{
     http::{HeaderMap, request::Parts},
 };
 use bursar_domain::{
-    Actor, Cursor, LedgerTime, ObjectRef, Permission, ServerId, State, Timestamp,
+    Actor, Cursor, LedgerTime, ObjectRef, Permission, ServerId, State, Timestamp, Wording,
     device_protection::{Grader, OfflineAddresses, Protection},
     table::{Row, Table},
     text::Name,
@@ -267,6 +267,11 @@ impl View {
     /// Without the cause, if that is in an archive that the caller may not see.
     pub(crate) fn told<'v>(&'v self, protection: Protection<'v>) -> Protection<'v> {
         protection.limited_to(self, |archive| self.may_name_storage(archive.id.into()))
+    }
+
+    /// Writes causes with the names that the caller may see.
+    pub(crate) fn with_wording_of_causes<T>(&self, write: impl FnOnce(Wording<'_>) -> T) -> T {
+        write(Wording::of(self).limited_to(&|object| self.may_name_storage(object)))
     }
 
     pub(crate) fn grader(&self) -> Grader<'_> {

@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use bursar_domain::{
-    AlertId, DeviceId, Permission, Wording,
+    AlertId, DeviceId, Permission,
     alert::Alert,
     archive::Archive,
     device_protection::{Protection, Summary, affected_by, affected_scope, archives_of},
@@ -66,7 +66,7 @@ fn summarize<'s>(view: &'s View, devices: impl Iterator<Item = Protection<'s>>) 
     for protection in &mut summary.worst {
         *protection = view.told(*protection);
     }
-    ProtectionSummary::of(&summary, Wording::of(view).limited_to(&|object| view.may_name_storage(object)))
+    view.with_wording_of_causes(|wording| ProtectionSummary::of(&summary, wording))
 }
 
 /// The devices that the caller knows of. An archive shows the name of its device.

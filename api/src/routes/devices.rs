@@ -6,7 +6,7 @@ mod offers;
 
 use axum::extract::State;
 use bursar_domain::{
-    self as domain, DeviceId, Event, LedgerTime, Permission, Record, Wording,
+    self as domain, DeviceId, Event, LedgerTime, Permission, Record,
     archive::{self, Archive},
     device::Device,
     device_protection::Grade,
@@ -68,14 +68,11 @@ impl Resource for Device {
     }
 
     fn show(&self, view: &View) -> Self::Representation {
-        let may_name = |object| view.may_name_storage(object);
+        let protection = view.told(view.grader().grade(self));
         DeviceDetails {
             device: devices::Device::of(view, self, view.ledger_time()),
             group_name: view.name_of(self.group.into()).unwrap_or_default(),
-            protection: Some(DeviceProtection::of(
-                &view.told(view.grader().grade(self)),
-                Wording::of(view).limited_to(&may_name),
-            )),
+            protection: Some(view.with_wording_of_causes(|wording| DeviceProtection::of(&protection, wording))),
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use bursar_domain::{
-    self as domain, ChannelId, Cursor, DeviceId, ObjectRef, Permission, Wording,
+    self as domain, ChannelId, Cursor, DeviceId, ObjectRef, Permission,
     archive::{self, DAY_MS},
     channel::{Channel, Medium},
     device::Device,
@@ -53,8 +53,7 @@ async fn read(State(service): State<Service>, caller: Caller, Parameters(query):
             ObjectRef::Alert(_) => visible.has_at(Permission::AlertRead, object),
             _ => visible.has_at(Permission::StorePointRead, object),
         });
-        let may_name = |object| view.may_name_storage(object);
-        Ok(response::json(&view, &Report::of(&view, &report, Wording::of(&view).limited_to(&may_name))))
+        Ok(response::json(&view, &view.with_wording_of_causes(|wording| Report::of(&view, &report, wording))))
     };
     service.compute(&service.summaries, caller.deadline, work).await
 }
@@ -94,16 +93,15 @@ async fn list_devices(State(service): State<Service>, caller: Caller, Parameters
 /// Without the days, which are in the journal.
 fn reported(view: &View, device: &Device) -> ReportedDevice {
     let protection = view.told(view.grader().grade(device));
-    let may_name = |object| view.may_name_storage(object);
     let destination = protection.archive.and_then(|archive| view.destinations().get(archive.destination));
-    let archives = archive::of_device(view, device.id).filter(|archive| may_name(archive.id.into()));
+    let archives = archive::of_device(view, device.id).filter(|archive| view.may_name_storage(archive.id.into()));
     ReportedDevice {
         id: device.id.0,
         name: device.name.to_string(),
         site: destination.and_then(|destination| view.name_of(destination.site.into())),
         destination: destination.map(|destination| destination.name.to_string()),
         state: protection.grade().into(),
-        cause: protection.cause.map(|cause| Wording::of(view).limited_to(&may_name).describe(cause)),
+        cause: protection.cause.map(|cause| view.with_wording_of_causes(|wording| wording.describe(cause))),
         last_backup_at: protection.last_backup_at.map(rfc3339),
         backup_days: None,
         stored_bytes: archives.fold(0, |sum, archive| archive.size.bytes.saturating_add(sum)),

@@ -114,8 +114,8 @@ fn effect(state: &domain::State, event: &Event) -> Option<Warning> {
 /// A reinstalled device has its former name and a new GUID. Its two archives cannot be joined after the adoption.
 fn namesake(state: &domain::State, event: &Event) -> Option<Warning> {
     let Event::Device(device::Event::Adopted { device, name, .. }) = event else { return None };
-    let other = state.devices().iter().find(|row| row.id != *device && row.name.as_str().eq_ignore_ascii_case(name.as_str()))?;
-    let detail = format!("Another device is named “{name}”, with the ID {}. It does not get these backups.", other.id.0);
+    let other = device::with_name(state, name).find(|other| other != device)?;
+    let detail = format!("Another device is named “{name}”, with the ID {}. It does not get these backups.", other.0);
     Some(Warning { code: "device_name_in_use".to_owned(), detail })
 }
 

@@ -157,7 +157,8 @@ pub(crate) fn is_name_shared(state: &State, name: &Name) -> bool {
 }
 
 /// The devices with this name, ignoring the case of ASCII letters.
-fn with_name(state: &State, name: &Name) -> impl Iterator<Item = DeviceId> {
+#[doc(hidden)]
+pub fn with_name(state: &State, name: &Name) -> impl Iterator<Item = DeviceId> {
     let name = name.folded();
     let keys = state.devices().names(format!("{name}\0")..format!("{name}\u{1}"));
     keys.filter_map(|key| key.rsplit('\0').next()?.parse().ok()).map(DeviceId)

@@ -24,7 +24,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::archives::{
-    lookup::{ArchiveReference, condition_for_device, matching, matching_mirrors, may_be_at_own_site, mirror_filter, mirrors_of},
+    lookup::{ArchiveReference, condition_for_device, may_be_at_own_site, mirrors_of, with_mirrors},
     repositories::{parse_time, repository_of, warn_if_pending},
 };
 use crate::{
@@ -188,10 +188,7 @@ async fn resume(session: &mut Session<'_>, archives: Vec<Archive>, all: bool, op
 
 /// The archives and mirrors whose devices are locked out.
 async fn locked_out(session: &Session<'_>) -> Result<Vec<Archive>, Failure> {
-    const CONDITION: &str = "locked_out=true";
-    let mut archives = matching(session, &VersionOptions::default(), CONDITION.to_owned()).await?;
-    archives.extend(matching(session, &VersionOptions::default(), mirror_filter(Some(CONDITION))).await?);
-    Ok(archives)
+    with_mirrors(session, "locked_out=true").await
 }
 
 impl CredentialCommand {
@@ -259,10 +256,11 @@ async fn find_device(session: &Session<'_>, reference: &str) -> Result<u64, Fail
         Err(failure) if may_be_at_own_site(&failure) => failure,
         found => return Ok(found?.id),
     };
-    let version = VersionOptions::default();
-    let condition = condition_for_device(reference);
-    let mut copies = matching(session, &version, condition.clone()).await.unwrap_or_default();
-    copies.extend(matching_mirrors(session, &version, &condition).await.unwrap_or_default());
+    let copies = match with_mirrors(session, &condition_for_device(reference)).await {
+        // The caller may not read archives either, or the node is of an older release and refuses the filter.
+        Err(refusal) if matches!(refusal.exit, Exit::Authentication | Exit::NotFound | Exit::Usage) => return Err(failure),
+        listed => listed?,
+    };
     let devices: BTreeSet<_> = copies.iter().map(|archive| archive.device).collect();
     match Vec::from_iter(devices)[..] {
         [only] => Ok(only),

@@ -17,7 +17,7 @@ use serde::Serialize;
 
 use super::{
     archives::{
-        lookup::{matching_mirrors, of_device},
+        lookup::{of_device, with_mirrors},
         repositories::warn_if_pending,
         views,
     },
@@ -190,10 +190,7 @@ async fn revoke_secret(session: &mut Session<'_>, device: &str, options: &EditOp
 
 /// The archives and mirrors of a device, as far as they can be read. A revocation must not depend on that.
 async fn copies_of(session: &Session<'_>, device: u64) -> Vec<Archive> {
-    let version = VersionOptions::default();
-    let mut copies = of_device(session, &version, device).await.unwrap_or_default();
-    copies.extend(matching_mirrors(session, &version, &format!("device={device}")).await.unwrap_or_default());
-    copies
+    with_mirrors(session, &format!("device={device}")).await.unwrap_or_default()
 }
 
 fn credentials_in(copies: &[Archive]) -> u64 {

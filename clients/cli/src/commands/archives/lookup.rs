@@ -129,6 +129,14 @@ pub(crate) async fn of_device(session: &Session<'_>, version: &VersionOptions, d
     matching(session, version, format!("device={device}")).await
 }
 
+/// The archives and the mirrors that meet a condition.
+pub(crate) async fn with_mirrors(session: &Session<'_>, condition: &str) -> Result<Vec<Archive>, Failure> {
+    let version = VersionOptions::default();
+    let mut copies = matching(session, &version, condition.to_owned()).await?;
+    copies.extend(matching_mirrors(session, &version, condition).await?);
+    Ok(copies)
+}
+
 /// All mirrors of an archive, including those in a former target.
 pub(crate) async fn mirrors_of(
     session: &Session<'_>,
