@@ -15,6 +15,17 @@ pub(crate) const PASSWORD_HASHES_RUNNING_MAX: usize = 2;
 /// Requests that wait for an identity provider. They are fewer than the requests without a token, so that a provider that hangs
 /// leaves room for local users.
 pub const PROVIDER_REQUESTS_MAX: usize = 16;
+/// The sign-ins through a provider that one network can start without a pause, and per second after that. A provider that
+/// throttles the client also refuses confirmations.
+#[doc(hidden)]
+pub const SIGN_IN_STARTS_BURST: u32 = 60;
+#[doc(hidden)]
+pub const SIGN_IN_STARTS_PER_SECOND: u32 = 1;
+/// The same for attempts to finish one. Each waiting command line polls every few seconds.
+#[doc(hidden)]
+pub const SIGN_IN_FINISHES_BURST: u32 = 120;
+#[doc(hidden)]
+pub const SIGN_IN_FINISHES_PER_SECOND: u32 = 4;
 
 #[derive(Clone, Debug)]
 pub struct Config {

@@ -41,6 +41,8 @@ pub use backends::{
     release_files::{ReleaseFileError, ReleaseFiles},
 };
 pub use config::{Config, PASSWORD_HASHES_MAX, PROVIDER_REQUESTS_MAX, ServeLimits};
+#[doc(hidden)]
+pub use config::{SIGN_IN_FINISHES_BURST, SIGN_IN_FINISHES_PER_SECOND, SIGN_IN_STARTS_BURST, SIGN_IN_STARTS_PER_SECOND};
 pub use http::{
     console::with_console,
     router::{Routers, router, routers},

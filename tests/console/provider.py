@@ -20,8 +20,10 @@ CLIENT_SECRET = "s3cret+of/the:client~"
 
 
 class Provider:
-    def __init__(self, issuer, ca_file):
+    def __init__(self, issuer, ca_file, browser_port):
         self.issuer, self.ca_file, self.people = issuer, ca_file, {}
+        # The port of the redirect URI for `--browser`.
+        self.browser_port = browser_port
 
     def control(self, **changes):
         """See `state` in server.cjs. `rotate_key=True` replaces the signing key."""
@@ -52,9 +54,10 @@ def self_signed():
 def running(fleet):
     """Starts a provider that knows the fleet as its client. The fleet does not know it yet."""
     packages = subprocess.run([ROOT / "scripts/setup", "identity-provider"], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
-    [address], tls = processes.free_addresses(1), self_signed()
+    [address, browser_address], tls = processes.free_addresses(2), self_signed()
+    browser_port = int(browser_address.split(":")[1])
     port = int(address.split(":")[1])
-    redirects = [f"{node.url}/console/sign-in/callback/1" for node in fleet.nodes]
+    redirects = [f"{node.url}/console/sign-in/callback/1" for node in fleet.nodes] + [f"http://localhost:{browser_port}/callback/1"]
     client = {"client_id": CLIENT_ID, "client_secret": CLIENT_SECRET, "redirect_uris": redirects}
     settings, ca_file = fleet.folder / "provider.json", fleet.folder / "provider.crt"
     settings.write_text(json.dumps({"port": port, "tls": tls, "client": client}))
@@ -63,6 +66,6 @@ def running(fleet):
     with (fleet.folder / "provider.log").open("w") as log, subprocess.Popen(command, stdout=log, stderr=log) as process:
         try:
             wait_for(f"the provider, which logs to {log.name}", lambda: processes.is_listening(address))
-            yield Provider(f"https://localhost:{port}", str(ca_file))
+            yield Provider(f"https://localhost:{port}", str(ca_file), browser_port)
         finally:
             process.kill()

@@ -175,7 +175,8 @@ def sign_in_cases(fleet):
         secrets = {"client_secret": SECRET, "device_client_secret": SECRET, "proxy": f"http://proxy.invalid:{number}"}
         lists = {"scope": f"email scope-{number}", "parameters": f"prompt=consent\nnumber={number}"}
         others = {"issuer": f"https://{number}.invalid/", "confirmation_seconds": f"{number}h", "enabled": number == 2}
-        return texts | secrets | lists | others
+        newer = {"client_authentication": "post" if number == 1 else "basic", "trusts_unverified_email": number == 1}
+        return texts | secrets | lists | others | newer
 
     yield Case("add-identity-provider", provider(1) | {"ca_certificate": (fleet.nodes[0].directory / "ca.crt").read_text().strip()})
     yield Case("edit-identity-provider?id=2", provider(2) | {"ca_certificate": ""})

@@ -38,9 +38,12 @@ def test_required_factor_is_set_up_and_each_code_works_once(fleet, open_console)
     expect(console.heading).to_have_text("Set up a second factor")
     assert console.accessibility_findings() == []
     key = console.main.locator(".copyable code").inner_text()
-    submit(console, "Set up and sign in", password=PASSWORD, new_code=code_of(key, 5))
+    submit(console, "Set up and sign in", new_code=code_of(key, 5))
     expect(console.main).to_contain_text("The code does not match the key")
-    submit(console, "Set up and sign in", password=PASSWORD, new_code=code_of(key))
+    expect(console.main.locator("[name=password], [name=code]")).to_have_count(0)
+    assert PASSWORD not in console.page.content()
+    submit(console, "Set up and sign in", new_code=code_of(key))
+    assert [cookie["name"] for cookie in console.context.cookies()] == ["__Host-bursar"]
     recovery_codes = console.main.locator(".copyable code").inner_text().split()
     assert len(recovery_codes) == 10 and console.accessibility_findings() == []
     console.follow("Continue")
@@ -62,7 +65,14 @@ def test_required_factor_is_set_up_and_each_code_works_once(fleet, open_console)
 
     console = open_console(fleet, user=None)
     console.goto("/sign-in")
-    submit(console, "Sign in", user=USER, password=PASSWORD, code=recovery_codes[1])
+    submit(console, "Sign in", user=USER, password=PASSWORD)
+    console.context.clear_cookies()
+    submit(console, "Sign in", code=recovery_codes[1])
+    expect(console.main).to_contain_text("Enter the password again")
+    submit(console, "Sign in", password=PASSWORD)
+    expect(console.heading).to_have_text("Enter your code")
+    assert console.accessibility_findings() == []
+    submit(console, "Sign in", code=recovery_codes[1])
     console.goto(f"/settings/users/{fleet.items('users', filter=f'name={USER}')[0]['id']}")
     expect(console.main).to_contain_text("unused recovery codes: 8")
     # The removal ends the user's sessions, which their event streams may notice before the test ends.

@@ -144,7 +144,7 @@ def test_command_line_tests_the_provider_and_logs_in(fleet, provider, visitor):
         approve_device(visitor(), test)
         shown = test.stdout.read()
     assert test.returncode == 0
-    for line in (r"user +bob \(new\)", "groups +admins, choir", "grants +System administrator", "refresh token +yes", f'sub +"{BOB}"'):
+    for line in (r"user +bob \(new\)", "groups +admins, choir", "grants +System administrator", "refresh token +yes", "confirmation +works", f'sub +"{BOB}"'):
         assert re.search(line, shown), shown
     assert fleet.items("users", filter="name=bob") == []
 
@@ -152,6 +152,70 @@ def test_command_line_tests_the_provider_and_logs_in(fleet, provider, visitor):
         approve_device(visitor(), login)
         assert "logged in as user “bob”" in login.stdout.read()
     assert "bob" in fleet.cli("user", "show", "bob", token=False).stdout
+
+
+def test_device_flow_with_pkce_and_the_secret_in_the_form(fleet, provider, visitor):
+    provider.control(device_flow=["pkce", "secret_in_form"])
+    assert "invalid_client" in fleet.cli("login", "--sso", token=False, check=False).stderr
+
+    fleet.cli("identity-provider", "edit", NAME, "--client-authentication", "post")
+
+    with fleet.start_cli("login", "--sso", token=False) as login:
+        approve_device(visitor(), login)
+        assert "logged in as user “bob”" in login.stdout.read()
+
+
+def test_command_line_uses_a_browser_if_the_device_flow_is_blocked(fleet, provider, visitor):
+    provider.control(device_flow=["blocked"])
+    assert "--browser" in fleet.cli("login", "--sso", token=False, check=False).stderr
+
+    listener = f"http://localhost:{provider.browser_port}"
+    with fleet.start_cli("login", "--sso", f"--browser={provider.browser_port}", token=False) as login:
+        url = re.search(r"open (\S+)", login.stderr.readline())[1]
+        assert requests.get(f"{listener}/callback/1?code=other&state=other", timeout=TIMEOUT_SECONDS).status_code == 404
+        console = visitor()
+        console.allow_errors(f"another origin: {listener}/")
+        console.page.goto(url)
+        allow(console.page, BOB)
+        expect(console.page.locator("p")).to_contain_text("Close this tab")
+        assert "logged in as user “bob”" in login.stdout.read()
+
+    fleet.cli("user", "edit", "bob", "--disable")
+    fleet.cli("logout", token=False)
+    assert [token for token in fleet.items("tokens", filter="session=true") if token["user"]["name"] == "bob"] == []
+
+
+def test_test_finds_a_refresh_without_groups(fleet, provider, visitor):
+    provider.control(id_token_in_refresh=False, groups_in_user_info=False)
+    with fleet.start_cli("identity-provider", "test", NAME) as test:
+        approve_device(visitor(), test)
+        errors = test.stderr.read()
+    assert test.returncode == 1 and "the refresh has no ID token, and UserInfo has no claim “groups”" in errors, errors
+
+
+def test_unverified_address_is_warned_about_until_it_is_trusted(fleet, provider, visitor, receivers):
+    provider.set_person(BOB, "bob", ["admins"], email="bob@example.com", email_verified=False)
+    provider.control(forgery={"claims": {"address": "Main Street 1", "amr": "pwd"}})
+    for local in fleet.items("users"):
+        fleet.patch(f"users/{local['id']}", email=f"{local['name']}@example.com")
+    channel = fleet.post("channels", name="Mail", roles=[SYSTEM_ADMINISTRATOR], **receivers.mail_server)
+    with fleet.start_cli("identity-provider", "test", NAME) as test:
+        approve_device(visitor(), test)
+        assert "no alert mails: the provider marks the e-mail address as unverified" in test.stderr.read()
+
+    bob = sign_in(visitor())
+    warning = "1 user has no usable e-mail address"
+    commands = [("identity-provider", "show", NAME), ("channel", "show", "Mail")]
+    for command in commands:
+        assert warning in fleet.cli(*command).stderr
+    for page in ("/settings/sign-in/providers/1", f"/settings/notifications/channels/{channel['id']}"):
+        bob.goto(page)
+        expect(bob.main).to_contain_text(warning)
+
+    fleet.cli("identity-provider", "edit", NAME, "--trust-unverified-email", "on")
+    sign_in(visitor())
+    assert user(fleet)["email"] == "bob@example.com"
+    assert not any(warning in fleet.cli(*command).stderr for command in commands)
 
 
 def test_console_tests_the_provider(fleet, provider, open_console):
@@ -177,6 +241,8 @@ def test_changed_groups_reach_tokens_in_time(fleet, provider, visitor):
     token = token_of(bob)
     assert get(fleet, token, "upgrades").status_code == 200
 
+    # Like Authelia, the provider keeps the old groups in its ID tokens.
+    provider.control(forgery={"claims": {"groups": ["admins"]}})
     provider.set_person(BOB, "bob", ["support"])
     wait_for("the loss of the role", lambda: get(fleet, token, "upgrades").status_code == 403, CONFIRMATION_SECONDS)
     assert get(fleet, token, "servers").status_code == 200
@@ -185,6 +251,60 @@ def test_changed_groups_reach_tokens_in_time(fleet, provider, visitor):
     wait_for("the end of the token", lambda: get(fleet, token, "servers").status_code == 401, CONFIRMATION_SECONDS)
     [summary] = wait_for("the refusal", lambda: summaries(fleet, "user.confirmation_refused"))
     assert "invalid_grant" in summary and user(fleet)["grants"] == []
+
+
+def confirmations_of(fleet, name):
+    return [event for event in fleet.events("user.confirmed") if event["data"]["user"] == user(fleet, name)["id"]]
+
+
+def sign_in_with_token(visitor, subject, name):
+    console = sign_in(visitor(), subject, name)
+    token = token_of(console)
+    console.allow_errors(LOST_ACCESS)
+    console.page.close()
+    return token
+
+
+@pytest.mark.slow
+def test_slow_refresh_loses_no_token_and_delays_no_other_user(fleet, provider, visitor):
+    provider.set_person("carl", "carl", ["admins"])
+    tokens = [sign_in_with_token(visitor, BOB, "bob"), sign_in_with_token(visitor, "carl", "carl")]
+    provider.control(next_refresh_seconds=2 * CONFIRMATION_SECONDS)
+    confirm_often(fleet)
+
+    def counts():
+        return sorted(len(confirmations_of(fleet, name)) for name in ("bob", "carl"))
+
+    wait_for("confirmations of the other user", lambda: counts()[1] >= 3)
+    assert counts()[0] == 1
+    wait_for("a confirmation with the token from the slow response", lambda: counts()[0] >= 3)
+    wait_for("both tokens to work", lambda: all(get(fleet, token, "users").ok for token in tokens))
+    assert summaries(fleet, "user.confirmation_refused") == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("status", [400, 500])
+def test_departed_user_is_named_and_then_refused(fleet, provider, visitor, status):
+    confirm_often(fleet)
+    sign_in_with_token(visitor, BOB, "bob")
+
+    provider.control(refresh_failures={BOB: status})
+
+    wait_for("the alert", lambda: firing_alerts(fleet))
+    failure = fleet.get("identity-providers/1")["failure"]
+    assert "for user “bob”" in failure and "unreachable" not in failure, failure
+    assert summaries(fleet, "user.confirmation_refused") == []
+
+    # Carl has no session, so only the search for a witness confirms him.
+    provider.set_person("carl", "carl", ["admins"])
+    with fleet.start_cli("login", "--sso", token=False) as login:
+        approve_device(visitor(), login, "carl")
+        assert "logged in" in login.stdout.read()
+    fleet.cli("logout", token=False)
+
+    [summary] = wait_for("the refusal", lambda: summaries(fleet, "user.confirmation_refused"))
+    assert "keeps failing for this user" in summary and user(fleet)["grants"] == []
+    wait_for("the end of the alert", lambda: not firing_alerts(fleet))
 
 
 def test_rotated_keys_need_no_restart(fleet, provider, visitor):

@@ -4,11 +4,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use axum::{
     extract::{FromRequestParts, MatchedPath, Request, State as AxumState},
-    http::{HeaderMap, header, request::Parts},
+    http::{HeaderMap, Method, header, request::Parts},
     middleware::Next,
     response::{IntoResponse, Response},
 };
-use bursar_domain::{Actor, Hash, ObjectRef, Permission, Place, Rejection, Rights, State, Timestamp, TokenId, UserId};
+use bursar_domain::{Actor, Hash, Level, ObjectRef, Permission, Place, Rejection, Rights, State, Timestamp, TokenId, UserId};
 use bursar_wire::cookie;
 use tokio::{
     sync::Mutex,
@@ -110,7 +110,15 @@ impl<S: Sync> FromRequestParts<S> for Caller {
 pub(crate) async fn guard(service: &Service, mut request: Request, next: Next) -> Result<Response, Failure> {
     session::check_origin(request.method(), request.headers())?;
     let consistency = consistency_of(&request);
-    let caller = service.authenticate(request.headers(), consistency).await?;
+    let caller = match service.authenticate(request.headers(), consistency).await {
+        Ok(caller) => caller,
+        Err(failure) => {
+            let caller = service.suspended_sign_out(&request).filter(|_| !failure.is_unavailable()).ok_or(failure)?;
+            let _permit = service.unauthenticated_permit()?;
+            request.extensions_mut().insert(caller);
+            return service.run_buffered(caller, request, next).await;
+        }
+    };
     let _permit = service.permit()?;
     let mut authorized = service.authorize(caller, &request);
     if authorized.is_err() && consistency != Consistency::Stale {
@@ -170,6 +178,19 @@ impl Service {
         let _permit = self.unauthenticated_permit()?;
         self.token_refresh.refresh(self, deadline).await?;
         self.caller_with_secret(secret, deadline)?.ok_or_else(|| Failure::unauthenticated("The token is unknown."))
+    }
+
+    /// The caller of a request to sign out, if its user is disabled or not confirmed. That session could work again later.
+    fn suspended_sign_out(&self, request: &Request) -> Option<Caller> {
+        let state = self.authority.latest();
+        if request.method() != Method::DELETE || request.uri().path() != session::PATH || state.level() < Level::SEVENTH {
+            return None;
+        }
+        let token = state.tokens().find(&secret_hash(request.headers()).ok()?).filter(|token| token.session.is_some())?;
+        let deadline = self.deadline_of(request.headers()).ok()?;
+        let is_suspended =
+            matches!(token.check(&state, self.now()), Err(Rejection::UserDisabled { .. } | Rejection::NotConfirmed { .. }));
+        is_suspended.then_some(Caller { token: token.id, user: token.user, permission: None, deadline })
     }
 
     /// Whether a token has reached its `expires_at`. No command extends that, so a newer state would refuse the token too.

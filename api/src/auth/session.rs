@@ -55,6 +55,8 @@ use crate::{
     },
 };
 
+pub(super) const PATH: &str = "/api/v1/session";
+
 /// The part of the service that only sessions need.
 #[derive(Default)]
 pub(crate) struct Sessions {
@@ -145,13 +147,25 @@ async fn sign_in(State(service): State<Service>, request: Request) -> HandlerRes
 
 /// Sign out.
 ///
-/// Ends the session that the request uses. Requests and event streams in progress that use it end as well.
+/// Ends the session that the request uses. Requests and event streams in progress that use it end as well. From feature
+/// level 7 on, this also works while the user is disabled or not confirmed.
 #[utoipa::path(delete, path = "/api/v1/session", tag = "session", operation_id = "sign_out", security(("token" = ["own"])),
     responses((status = 204, description = "The session has ended.")))]
-async fn sign_out(State(service): State<Service>, caller: Caller, headers: HeaderMap, Bodiless(call): Bodiless) -> HandlerResult {
+async fn sign_out(
+    State(service): State<Service>,
+    caller: Caller,
+    headers: HeaderMap,
+    Bodiless(mut call): Bodiless,
+) -> HandlerResult {
     let state = service.authority.latest();
     if state.tokens().get(caller.token).is_some_and(|token| token.session.is_none()) {
         return Err(Failure::not_a_session(caller.token));
+    }
+    if state.level() >= Level::SEVENTH
+        && state.tokens().get(caller.token).is_some_and(|token| token.check(&state, service.now()).is_err())
+    {
+        // The ledger accepts no command of this user.
+        call = Call { actor: service.own_actor(), request: service.request_ids.next(), ..call };
     }
     let deletes_cookie = cookie::secret(&headers).is_some() && !call.dry_run;
     let mut response = service.change(call, tokens::revoke(caller.token)).await?;

@@ -20,7 +20,8 @@ use bursar_wire::{
     access::Grant,
     objects::NamedObject,
     single_sign_on::{
-        AuthorizationResult, FinishAuthorization, PendingAuthorization, ProviderTest, SignInOptions, StartAuthorization,
+        AuthorizationDetails, AuthorizationResult, FinishAuthorization, PendingAuthorization, ProviderChecks, ProviderTest,
+        SignInOptions, StartAuthorization,
     },
 };
 use tokio::{
@@ -31,8 +32,16 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    auth::{authentication::Caller, network_shares::NetworkShares, session::client_address, sign_in_delays::ClientNetwork},
-    config::PROVIDER_REQUESTS_MAX,
+    auth::{
+        authentication::Caller,
+        network_shares::{NetworkRates, NetworkShares},
+        session::client_address,
+        sign_in_delays::ClientNetwork,
+    },
+    config::{
+        PROVIDER_REQUESTS_MAX, SIGN_IN_FINISHES_BURST, SIGN_IN_FINISHES_PER_SECOND, SIGN_IN_STARTS_BURST,
+        SIGN_IN_STARTS_PER_SECOND,
+    },
     http::{
         failure::Failure,
         response::{self, HandlerResult},
@@ -47,6 +56,8 @@ const RESERVE: Duration = Duration::from_millis(1_500);
 pub(crate) struct SingleSignOn {
     conversations: Semaphore,
     shares: NetworkShares,
+    starts: NetworkRates,
+    finishes: NetworkRates,
     reports: reports::Reports,
 }
 
@@ -55,6 +66,8 @@ impl Default for SingleSignOn {
         Self {
             conversations: Semaphore::new(PROVIDER_REQUESTS_MAX),
             shares: NetworkShares::new(PROVIDER_REQUESTS_MAX / 2, "requests to identity providers for this network"),
+            starts: NetworkRates::new(SIGN_IN_STARTS_BURST, SIGN_IN_STARTS_PER_SECOND),
+            finishes: NetworkRates::new(SIGN_IN_FINISHES_BURST, SIGN_IN_FINISHES_PER_SECOND),
             reports: reports::Reports::default(),
         }
     }
@@ -80,7 +93,8 @@ async fn options(State(service): State<Service>) -> HandlerResult {
 
 /// Start a sign-in through an identity provider.
 ///
-/// Send the person to the `url` of the response, and then finish the authorization at any node. Dry runs are not supported.
+/// Send the person to the `url` of the response, and then finish the authorization at any node. The rate is limited for
+/// each network. Dry runs are not supported.
 #[utoipa::path(post, path = "/api/v1/session/authorize", tag = "session", operation_id = "start_authorization",
     request_body = StartAuthorization, security(()),
     responses(
@@ -91,6 +105,7 @@ async fn start(State(service): State<Service>, request: Request) -> HandlerResul
     let address = client_address(request.extensions().get().copied());
     let Mutation { call, body } = Mutation::<StartAuthorization>::receive(request, &service, Actor::Founder).await?;
     let attempt = Attempt::begin(&service, &call, body.provider, Some(address)).await?;
+    service.single_sign_on.starts.charge(ClientNetwork::of(address))?;
     if !attempt.provider.configuration.enabled {
         return Err(attempt.refuse(Cause::ProviderDisabled.into()).await);
     }
@@ -99,8 +114,8 @@ async fn start(State(service): State<Service>, request: Request) -> HandlerResul
 
 /// Start a test of an identity provider.
 ///
-/// It is finished like a sign-in, but returns the claims that arrive and the roles that would follow, and changes nothing. The
-/// provider can be disabled. Dry runs are not supported.
+/// It is finished like a sign-in, but returns the claims that arrive and the roles that would follow, tries a refresh, and
+/// changes nothing. The provider can be disabled. Dry runs are not supported.
 #[utoipa::path(post, path = "/api/v1/identity-providers/test", tag = "users", operation_id = "test_identity_provider",
     request_body = StartAuthorization, security(("token" = ["user.edit"])),
     responses(
@@ -122,7 +137,7 @@ async fn test(State(service): State<Service>, caller: Caller, mutation: Mutation
 #[utoipa::path(post, path = "/api/v1/session/finish", tag = "session", operation_id = "finish_authorization",
     request_body = FinishAuthorization, security(()),
     responses(
-        (status = 200, description = "The session or the test, or neither yet.", body = AuthorizationResult),
+        (status = 200, description = "The session or the test, or neither yet.", body = AuthorizationDetails),
         (status = 401, description = "The sign-in is refused. The problem document names the cause."),
         (status = 424, description = "The identity provider is unreachable, or a test has failed.")))]
 async fn finish(State(service): State<Service>, request: Request) -> HandlerResult {
@@ -145,15 +160,19 @@ async fn finish(State(service): State<Service>, request: Request) -> HandlerResu
     if let Err(refusal) = pending.check(callback).and_then(|()| pending.authorization.check(&attempt.provider, attempt.began)) {
         return Err(attempt.refuse(refusal).await);
     }
+    service.single_sign_on.finishes.charge(ClientNetwork::of(address))?;
     let progress = attempt.converse(async { attempt.discover().await?.finish(&pending, callback).await }).await?;
-    let result = match progress {
-        Progress::Waiting { is_too_fast } => AuthorizationResult { slow_down: is_too_fast, ..AuthorizationResult::default() },
+    let mut details = AuthorizationDetails::default();
+    match progress {
+        Progress::Waiting { is_too_fast } => details.result.slow_down = is_too_fast,
         Progress::Done(identity) if pending.is_test => {
-            AuthorizationResult { test: Some(attempt.describe(identity)), ..AuthorizationResult::default() }
+            let confirmation_failure = attempt.try_confirmation(&identity).await;
+            details.checks = Some(ProviderChecks { confirmation_failure, email_warning: attempt.email_warning(&identity) });
+            details.result.test = Some(attempt.describe(identity));
         }
         Progress::Done(identity) => return attempt.sign_in(call, &pending, &identity, address, body.cookie).await,
-    };
-    Ok(response::secret(&service.authority.latest(), &result))
+    }
+    Ok(response::secret(&service.authority.latest(), &details))
 }
 
 /// One request that involves a provider.
@@ -191,14 +210,48 @@ impl<'a> Attempt<'a> {
             self.address.map(|address| self.service.single_sign_on.shares.acquire(ClientNetwork::of(address))).transpose()?;
         let permit = self.service.single_sign_on.conversations.try_acquire();
         let permit = permit.map_err(|_| Failure::at_limit(PROVIDER_REQUESTS_MAX, "concurrent requests to identity providers"))?;
-        let reserve = RESERVE.min(self.deadline.saturating_duration_since(Instant::now()) / 4);
-        let too_slow = |_| Err(Cause::Unreachable.because("it has not responded in time"));
-        let result = timeout_at(self.deadline - reserve, requests).await.unwrap_or_else(too_slow);
+        let result = self.in_time(requests).await;
         drop((permit, share));
         match result {
             Ok(result) => Ok(result),
             Err(refusal) => Err(self.refuse(refusal).await),
         }
+    }
+
+    async fn in_time<T>(&self, requests: impl Future<Output = Result<T, Refusal>>) -> Result<T, Refusal> {
+        let reserve = RESERVE.min(self.deadline.saturating_duration_since(Instant::now()) / 4);
+        let too_slow = |_| Err(Cause::Unreachable.because("it has not responded in time"));
+        timeout_at(self.deadline - reserve, requests).await.unwrap_or_else(too_slow)
+    }
+
+    /// Uses the refresh token of a test as the leader would. Returns why the user would not keep the roles.
+    async fn try_confirmation(&self, identity: &Identity) -> Option<String> {
+        let configuration = &self.provider.configuration;
+        let mut token = identity.sealed_refresh_token.clone()?;
+        let before = identity.for_ledger(configuration, self.began);
+        let refreshed = self.in_time(async { self.discover().await?.refresh(&before.subject, &mut token).await }).await;
+        let after = match refreshed {
+            Ok(refreshed) => refreshed.for_ledger(configuration, self.began),
+            Err(refusal) => return Some(refusal.to_string()),
+        };
+        let group = before.groups.symmetric_difference(&after.groups).find(|group| configuration.groups.contains_key(*group))?;
+        let change = if before.groups.contains(group) { "lacks" } else { "adds" };
+        Some(format!(
+            "the refresh {change} the group “{group}”. Let the provider send the same groups in ID tokens and in UserInfo"
+        ))
+    }
+
+    fn email_warning(&self, identity: &Identity) -> Option<String> {
+        let configuration = &self.provider.configuration;
+        let cause = if identity.has_ignored_email(configuration) {
+            "the provider marks the e-mail address as unverified. Let it send email_verified as true. If people cannot change their \
+             own address there, you can instead trust unverified addresses in Bursar's settings of the provider"
+        } else if identity.for_ledger(configuration, self.began).email.is_empty() {
+            "the provider sends no e-mail address. Allow the scope email there"
+        } else {
+            return None;
+        };
+        Some(format!("The user would get no alert mails: {cause}."))
     }
 
     async fn start(&self, redirect_uri: Option<&str>) -> HandlerResult {

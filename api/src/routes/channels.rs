@@ -26,7 +26,7 @@ use crate::{
 };
 
 impl Resource for Channel {
-    type Representation = channels::Channel;
+    type Representation = channels::ChannelDetails;
 
     const COLLECTION: &'static str = "channels";
 
@@ -49,7 +49,7 @@ impl Resource for Channel {
     }
 
     fn show(&self, view: &View) -> Self::Representation {
-        channels::Channel::of(view, self)
+        channels::ChannelDetails::of(view, self)
     }
 }
 
@@ -58,7 +58,7 @@ impl Resource for Channel {
 /// Supported `filter` fields: `id`, `name`, `enabled` (`true` or `false`). Supported `sort` fields: `id`, `name`.
 #[utoipa::path(get, path = "/api/v1/channels", tag = "notifications", operation_id = "list_channels", params(ListQuery),
     security(("token" = ["alert.read"])),
-    responses((status = 200, description = "A page of channels.", body = Page<channels::Channel>)))]
+    responses((status = 200, description = "A page of channels.", body = Page<channels::ChannelDetails>)))]
 async fn list(read_request: ReadRequest<ListQuery>) -> HandlerResult {
     read_request.list::<Channel>().await
 }
@@ -70,7 +70,7 @@ async fn list(read_request: ReadRequest<ListQuery>) -> HandlerResult {
 #[utoipa::path(post, path = "/api/v1/channels", tag = "notifications", operation_id = "create_channel",
     request_body = ChannelValues,
     security(("token" = ["cluster.notification.edit"])),
-    responses((status = 201, description = "The new channel.", body = channels::Channel)))]
+    responses((status = 201, description = "The new channel.", body = channels::ChannelDetails)))]
 async fn create(State(service): State<Service>, mutation: Mutation<ChannelValues>) -> HandlerResult {
     let Mutation { call, mut body } = mutation;
     // The defaults need no feature level 6.
@@ -85,7 +85,7 @@ async fn create(State(service): State<Service>, mutation: Mutation<ChannelValues
 #[utoipa::path(get, path = "/api/v1/channels/{id}", tag = "notifications", operation_id = "read_channel",
     params(("id" = u64, Path), ReadQuery),
     security(("token" = ["alert.read"])),
-    responses((status = 200, description = "The channel.", body = channels::Channel)))]
+    responses((status = 200, description = "The channel.", body = channels::ChannelDetails)))]
 async fn read(Id(id): Id, read_request: ReadRequest<ReadQuery>) -> HandlerResult {
     read_request.object(ChannelId(id)).await
 }
@@ -96,7 +96,7 @@ async fn read(Id(id): Id, read_request: ReadRequest<ReadQuery>) -> HandlerResult
 #[utoipa::path(patch, path = "/api/v1/channels/{id}", tag = "notifications", operation_id = "edit_channel",
     params(("id" = u64, Path)), request_body = ChannelValues,
     security(("token" = ["cluster.notification.edit"])),
-    responses((status = 200, description = "The updated channel.", body = channels::Channel)))]
+    responses((status = 200, description = "The updated channel.", body = channels::ChannelDetails)))]
 async fn edit(State(service): State<Service>, Id(id): Id, mutation: Mutation<ChannelValues>) -> HandlerResult {
     let Mutation { call, body } = mutation;
     let command = channel::Command::Edit { channel: ChannelId(id), change: sealed_change(&service, body)? };

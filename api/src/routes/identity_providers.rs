@@ -9,7 +9,7 @@ use bursar_domain::{
 };
 use bursar_wire::{
     Secret,
-    identity_providers::{self, IdentityProviderValues},
+    identity_providers::{self, AllProviderValues},
     page::Page,
     query::{ListQuery, ReadQuery},
 };
@@ -26,7 +26,7 @@ use crate::{
 };
 
 impl Resource for IdentityProvider {
-    type Representation = identity_providers::IdentityProvider;
+    type Representation = identity_providers::IdentityProviderDetails;
 
     const COLLECTION: &'static str = "identity-providers";
 
@@ -49,7 +49,7 @@ impl Resource for IdentityProvider {
     }
 
     fn show(&self, view: &View) -> Self::Representation {
-        identity_providers::IdentityProvider::of(view, self)
+        identity_providers::IdentityProviderDetails::of(view, self)
     }
 }
 
@@ -58,7 +58,7 @@ impl Resource for IdentityProvider {
 /// Supported `filter` fields: `id`, `name`, `enabled` (`true` or `false`). Supported `sort` fields: `id`, `name`.
 #[utoipa::path(get, path = "/api/v1/identity-providers", tag = "users", operation_id = "list_identity_providers",
     params(ListQuery), security(("token" = ["user.read"])),
-    responses((status = 200, description = "A page of identity providers.", body = Page<identity_providers::IdentityProvider>)))]
+    responses((status = 200, description = "A page of identity providers.", body = Page<identity_providers::IdentityProviderDetails>)))]
 async fn list(read_request: ReadRequest<ListQuery>) -> HandlerResult {
     read_request.list::<IdentityProvider>().await
 }
@@ -67,17 +67,21 @@ async fn list(read_request: ReadRequest<ListQuery>) -> HandlerResult {
 ///
 /// A provider can sign a person in with any of its groups, so this requires all permissions.
 #[utoipa::path(post, path = "/api/v1/identity-providers", tag = "users", operation_id = "create_identity_provider",
-    request_body = IdentityProviderValues, security(("token" = ["user.edit"])),
-    responses((status = 201, description = "The new identity provider.", body = identity_providers::IdentityProvider)))]
-async fn create(State(service): State<Service>, mutation: Mutation<IdentityProviderValues>) -> HandlerResult {
-    let command = Command::Create { values: sealed_change(&service, mutation.body)? };
+    request_body = AllProviderValues, security(("token" = ["user.edit"])),
+    responses((status = 201, description = "The new identity provider.", body = identity_providers::IdentityProviderDetails)))]
+async fn create(State(service): State<Service>, mutation: Mutation<AllProviderValues>) -> HandlerResult {
+    let mut values = sealed_change(&service, mutation.body)?;
+    // A form sends the defaults too, and they must not need a higher feature level.
+    values.client_authentication.take_if(|method| method.is_auto());
+    values.trusts_unverified_email.take_if(|trusts| !*trusts);
+    let command = Command::Create { values };
     service.change(service.passwords.protect(mutation.call), command.into()).await
 }
 
 /// Get an identity provider.
 #[utoipa::path(get, path = "/api/v1/identity-providers/{id}", tag = "users", operation_id = "read_identity_provider",
     params(("id" = u64, Path), ReadQuery), security(("token" = ["user.read"])),
-    responses((status = 200, description = "The identity provider.", body = identity_providers::IdentityProvider)))]
+    responses((status = 200, description = "The identity provider.", body = identity_providers::IdentityProviderDetails)))]
 async fn read(Id(id): Id, read_request: ReadRequest<ReadQuery>) -> HandlerResult {
     read_request.object(IdentityProviderId(id)).await
 }
@@ -87,9 +91,9 @@ async fn read(Id(id): Id, read_request: ReadRequest<ReadQuery>) -> HandlerResult
 /// A change of `groups` also requires `user.add`, and the old and new permissions of these groups. Users lose the roles of a group
 /// at once. Other changes require all permissions.
 #[utoipa::path(patch, path = "/api/v1/identity-providers/{id}", tag = "users", operation_id = "edit_identity_provider",
-    params(("id" = u64, Path)), request_body = IdentityProviderValues, security(("token" = ["user.edit"])),
-    responses((status = 200, description = "The updated identity provider.", body = identity_providers::IdentityProvider)))]
-async fn edit(State(service): State<Service>, Id(id): Id, mutation: Mutation<IdentityProviderValues>) -> HandlerResult {
+    params(("id" = u64, Path)), request_body = AllProviderValues, security(("token" = ["user.edit"])),
+    responses((status = 200, description = "The updated identity provider.", body = identity_providers::IdentityProviderDetails)))]
+async fn edit(State(service): State<Service>, Id(id): Id, mutation: Mutation<AllProviderValues>) -> HandlerResult {
     let command = Command::Edit { provider: IdentityProviderId(id), change: sealed_change(&service, mutation.body)? };
     service.change(service.passwords.protect(mutation.call), command.into()).await
 }
@@ -104,7 +108,7 @@ async fn remove(State(service): State<Service>, Id(id): Id, Bodiless(call): Bodi
     service.change(call, Command::Remove { provider: IdentityProviderId(id) }.into()).await
 }
 
-fn sealed_change(service: &Service, values: IdentityProviderValues) -> Result<Box<Change>, Failure> {
+fn sealed_change(service: &Service, values: AllProviderValues) -> Result<Box<Change>, Failure> {
     check_ca_certificate(service, values.ca_certificate.as_deref())?;
     let sealed = |pointer, secret: Option<&Secret>| match secret.map(Secret::expose) {
         None => Ok(None),

@@ -6,7 +6,7 @@ use axum::http::{Method, StatusCode};
 use bursar_domain::{Command, TokenId, UserId, user};
 use bursar_testing::ADMINISTRATOR;
 use serde_json::{Value, json};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::support::{TestRequest, TestResponse, World};
 
@@ -121,6 +121,51 @@ async fn token_of_a_disabled_user_is_refused_with_the_reason() {
             assert_eq!(answer.refuses(401, "user_disabled").json()["detail"], "User 1 is disabled.");
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn disabled_user_can_sign_out_and_do_nothing_else() {
+    let world = World::new().await;
+    let path = ann(&world, json!([{ "role": SYSTEM_ADMINISTRATOR }])).await;
+    let session = session(&world).await;
+    let issue = world.request(Method::POST, "/api/v1/tokens").bearer(&session).body(&json!({ "name": "laptop" }));
+    let token = issue.send().await.json()["secret"].as_str().unwrap().to_owned();
+    assert_eq!(world.patch(&path, &json!({ "enabled": false })).send().await.status, StatusCode::OK);
+
+    let delete = |path, secret| world.request(Method::DELETE, path).bearer(secret).send();
+    delete("/api/v1/session", &token).await.refuses(401, "user_disabled");
+    delete("/api/v1/tokens/2", &session).await.refuses(401, "user_disabled");
+    assert_eq!(delete("/api/v1/session", &session).await.status, StatusCode::NO_CONTENT);
+
+    assert_eq!(world.patch(&path, &json!({ "enabled": true })).send().await.status, StatusCode::OK);
+    whoami(&world, &session).await.refuses(401, "unauthenticated");
+    assert_eq!(whoami(&world, &token).await.status, StatusCode::OK);
+}
+
+#[tokio::test(start_paused = true)]
+async fn network_starts_sign_ins_at_a_limited_rate() {
+    let world = World::new().await;
+    let provider = json!({ "name": "Company", "issuer": "https://provider.invalid", "client_id": "bursar" });
+    assert_eq!(world.post("/api/v1/identity-providers", &provider).send().await.status, StatusCode::CREATED);
+    let start = |address| {
+        world.request(Method::POST, "/api/v1/session/authorize").sent_from(address).body(&json!({ "provider": 1 })).send()
+    };
+    let began = Instant::now();
+    let mut admitted = 0;
+    let refused = loop {
+        // This node has no HTTP client, so each admitted start fails with 424.
+        let response = start([10, 0, 0, admitted]).await;
+        if response.status != StatusCode::FAILED_DEPENDENCY {
+            break response;
+        }
+        admitted += 1;
+    };
+    assert_eq!(refused.refuses(429, "sign_in_delayed").header("retry-after"), "1");
+    assert!((60..=60 + began.elapsed().as_secs()).contains(&admitted.into()), "{admitted}");
+
+    start([10, 0, 1, 1]).await.refuses(424, "identity_provider_unreachable");
+    sleep(Duration::from_secs(1)).await;
+    start([10, 0, 0, 1]).await.refuses(424, "identity_provider_unreachable");
 }
 
 /// Disables “ann” or removes her grants, and undoes that at another node while this one lags. Returns her session.

@@ -91,7 +91,7 @@ impl Advice {
                     Some(seconds) => format!("{seconds} seconds"),
                     None => "a minute".to_owned(),
                 };
-                return Some(format!("Wait {span} after the failed attempts, then try again.").into());
+                return Some(format!("Wait {span}, then try again.").into());
             }
             SIGN_IN_REFUSED => {
                 "Check the name and the password. An administrator can set a new password with `bursar user edit NAME --password-file -`."

@@ -17,6 +17,7 @@ use bursar_wire::{
 use clap::{Args, Subcommand};
 use serde_json::json;
 
+use self::single_sign_on::Flow;
 use crate::{
     CommandEnvironment, Console,
     advice::{NOT_CONFIRMED, USER_DISABLED},
@@ -61,6 +62,9 @@ pub struct Login {
     /// Log in through an identity provider, with a browser on any machine; name the provider if there are several
     #[arg(long, value_name = "PROVIDER", conflicts_with_all = ["token_file", "setup_secret_file", "credentials_file", "user"])]
     sso: Option<Option<String>>,
+    /// Use a browser on this machine, if the provider blocks the device flow; it returns to this port on localhost [default: 4290]
+    #[arg(long, value_name = "PORT", requires = "sso", require_equals = true)]
+    browser: Option<Option<u16>>,
     /// Name of the new token, with --setup-secret-file
     #[arg(long, value_name = "NAME", default_value = "first administrator", requires = "setup_secret_file")]
     token_name: String,
@@ -145,7 +149,7 @@ pub(crate) async fn login(login: Login, environment: &mut CommandEnvironment) ->
         let console = &mut environment.console;
         let retry = settings.uses_context_urls.then(|| user_login(&user, Some(&name)));
         let signed_in = if let Some(provider) = &login.sso {
-            single_sign_on::sign_in(&client, provider.as_deref(), console).await
+            single_sign_on::sign_in(&client, provider.as_deref(), Flow::of(login.browser), console).await
         } else {
             let question = format!("Password of {user}:");
             let password = password::current(login.password_file.as_deref(), "--password-file", &question, console)?;
@@ -233,7 +237,9 @@ pub(crate) async fn logout(logout: Logout, environment: &mut CommandEnvironment)
     if settings.token.is_none() {
         return environment.console.eprintln(&format!("context “{name}” has no token"));
     }
-    let (client, query) = match quorum::prepare(settings.client()?, settings.timeout).await {
+    let prepared = quorum::prepare(settings.client()?, settings.timeout).await;
+    let has_quorum = prepared.is_ok();
+    let (client, query) = match prepared {
         // A token that is no longer valid can be removed without a quorum.
         Err(failure) if failure.exit == Exit::Authentication => {
             environment
@@ -256,10 +262,18 @@ pub(crate) async fn logout(logout: Logout, environment: &mut CommandEnvironment)
                 confirm_removal(&token, &name, &mut environment.console)?;
             }
         }
+        // The token of a disabled or unconfirmed user may become valid again.
+        Err(error) if is_suspended(&error) => {
+            let is_ended = has_quorum && end_suspended_session(&client).await;
+            if !is_ended && !yes {
+                return Err(error.into());
+            }
+            if !is_ended {
+                environment.console.eprintln("warning: the token was not revoked, and works again when its user does")?;
+            }
+        }
         // The token is no longer valid.
-        // That of a disabled or unconfirmed user may become valid again.
-        Err(ClientError::Problem { problem, .. })
-            if problem.status == 401 && (yes || ![USER_DISABLED, NOT_CONFIRMED].contains(&&*problem.code)) => {}
+        Err(ClientError::Problem { problem, .. }) if problem.status == 401 => {}
         Err(error) => return Err(error.into()),
     }
     let mut file = ConfigFile::load(&path)?;
@@ -268,6 +282,20 @@ pub(crate) async fn logout(logout: Logout, environment: &mut CommandEnvironment)
     }
     file.save_and_clean_up(&path)?;
     environment.console.eprintln(&format!("logged out: removed the token from context “{name}”"))
+}
+
+fn is_suspended(error: &ClientError) -> bool {
+    matches!(error, ClientError::Problem { problem, .. } if [USER_DISABLED, NOT_CONFIRMED].contains(&&*problem.code))
+}
+
+/// Returns whether the session has ended. Nodes refuse this for other tokens, and below feature level 7.
+async fn end_suspended_session(client: &Client) -> bool {
+    match client.delete("session", Change::default()).await {
+        Ok(_) => true,
+        Err(error) if is_suspended(&error) => false,
+        // With 401, the first attempt has ended the session, but its response was lost.
+        Err(error) => matches!(error, ClientError::Problem { problem, .. } if problem.status == 401),
+    }
 }
 
 /// Asks before a token is removed that may be stored nowhere else.

@@ -4,7 +4,7 @@ use std::{fmt::Display, sync::Arc, time::Duration};
 
 use bursar_domain::Timestamp;
 use bursar_macros::boxed;
-use bursar_net::{Entropy, TotpKey, WallClock};
+use bursar_net::{Entropy, WallClock};
 use bursar_wire::{
     Problem, cookie,
     limits::{self, BodyError},
@@ -110,11 +110,12 @@ impl Shared {
             (sign_in::PATH, None) => Ok(sign_in::form(api, &url).await),
             (sign_in::PATH, Some(body)) => {
                 let permit = self.sign_ins.acquire(None)?;
-                Ok(permit.hold(sign_in::submit(api, &url, &read_form(body, SIGN_IN_BYTES_MAX).await?, &*self.entropy).await?))
+                let form = read_form(body, SIGN_IN_BYTES_MAX).await?;
+                Ok(permit.hold(sign_in::submit(api, &url, &request.headers, &form, &*self.entropy).await?))
             }
             (second_factor::SET_UP_PATH, None) => {
-                let (permit, user) = (self.sign_ins.acquire(None)?, url.query.get("user").unwrap_or_default());
-                Ok(permit.hold(second_factor::form(&url, user, &TotpKey::generate(&*self.entropy), true, None)))
+                let permit = self.sign_ins.acquire(None)?;
+                Ok(permit.hold(second_factor::set_up(&url, &*self.entropy)))
             }
             (single_sign_on::START_PATH, Some(body)) => {
                 let permit = self.sign_ins.acquire(None)?;

@@ -1,5 +1,6 @@
 //! Signing in and out. These pages need no session.
 
+mod kept_password;
 pub(crate) mod second_factor;
 pub(crate) mod single_sign_on;
 
@@ -9,6 +10,7 @@ use hyper::{HeaderMap, Method, StatusCode, header};
 use maud::{Markup, html};
 use serde_json::json;
 
+use self::kept_password::KeptPassword;
 use crate::{
     api::{ApiClient, ApiRequest, ApiResponse},
     error::{Error, Result},
@@ -50,39 +52,65 @@ pub(crate) async fn form(api: ApiClient, url: &Url) -> Response {
     render(&ApiClient { secret: None, ..api }, url, "", notice).await
 }
 
-pub(crate) async fn submit(api: ApiClient, url: &Url, form: &Parameters, entropy: &dyn Entropy) -> Result<Response> {
-    let (user, password) = (form.get("user").unwrap_or_default().trim(), form.get("password").unwrap_or_default());
+pub(crate) async fn submit(
+    api: ApiClient,
+    url: &Url,
+    headers: &HeaderMap,
+    form: &Parameters,
+    entropy: &dyn Entropy,
+) -> Result<Response> {
+    let api = ApiClient { secret: None, ..api };
+    let user = form.get("user").unwrap_or_default().trim();
     let new_key = form.get("new_key").and_then(TotpKey::parse);
+    // Only the form of a user with a second factor has this field beside a new key.
+    let replaces = form.all("code").next().is_some();
+    let ask_for_password = async |notice: Markup| match &new_key {
+        Some(key) => second_factor::form(url, user, None, key, replaces, Some(notice)),
+        None => render(&api, url, user, Some(notice)).await,
+    };
+    let was_kept = KeptPassword::is_in(form);
+    let password =
+        if was_kept { KeptPassword::open(form, headers) } else { Some(form.get("password").unwrap_or_default().to_owned()) };
+    let Some(password) = password else {
+        return Ok(
+            ask_for_password(view::notice(Tone::Neutral, html! { "The sign-in has expired. Enter the password again." })).await
+        );
+    };
     let new = new_key.as_ref().map(|key| json!({ "key": key.expose(), "code": form.get("new_code").unwrap_or_default() }));
     let body = json!({ "user": user, "password": password, "code": form.get("code"), "new_second_factor": new, "cookie": true });
-    let api = ApiClient { secret: None, ..api };
     let error = match api.send(ApiRequest::new(Method::POST, "session").json(&body)).await {
         Ok(session) => {
             let response = match session.json::<StartedSession>()?.recovery_codes {
                 Some(codes) => second_factor::recovery_codes(&codes, &next_page(url)),
                 None => response::redirect(&next_page(url).href()),
             };
-            return Ok(with_cookie_of(&session, response));
+            let response = with_cookie_of(&session, response);
+            return Ok(if was_kept { KeptPassword::without_cookie(response) } else { response });
         }
         Err(error) => error,
     };
     // The hints for these are about the command line and the API.
-    let notice = Some(match error.code.as_str() {
+    let detail = |tone| view::notice(tone, html! { (error.detail) });
+    let kept = KeptPassword::new(&password, entropy);
+    let ask_for_codes = |has_factor, notice| match &new_key {
+        Some(key) => second_factor::form(url, user, Some(&kept), key, has_factor, Some(notice)),
+        None => second_factor::code_form(url, user, &kept, notice),
+    };
+    let next_step = match error.code.as_str() {
         "second_factor_required" => {
-            let notice = view::notice(Tone::Neutral, html! { (error.detail) });
-            return Ok(second_factor::form(url, user, &TotpKey::generate(entropy), false, Some(notice)));
+            second_factor::form(url, user, Some(&kept), &TotpKey::generate(entropy), false, Some(detail(Tone::Neutral)))
         }
-        "sign_in_refused" => view::notice(Tone::Bad, html! { (error.detail) }),
-        "invalid_field" if new_key.is_some() => view::notice(
-            Tone::Bad,
-            html! { "The code does not match the key. Enter the current one, and check the clock of the device." },
-        ),
-        _ => view::problem(&error),
-    });
-    Ok(match new_key {
-        Some(key) => second_factor::form(url, user, &key, true, notice),
-        None => render(&api, url, user, notice).await,
-    })
+        "code_required" => ask_for_codes(true, detail(Tone::Neutral)),
+        "code_refused" => ask_for_codes(true, view::problem(&error)),
+        "invalid_field" if new_key.is_some() => {
+            let text = html! { "The code does not match the key. Enter the current one, and check the clock of the device." };
+            ask_for_codes(replaces, view::notice(Tone::Bad, text))
+        }
+        "sign_in_refused" => return Ok(ask_for_password(detail(Tone::Bad)).await),
+        _ if was_kept => ask_for_codes(replaces, view::problem(&error)),
+        _ => return Ok(ask_for_password(view::problem(&error)).await),
+    };
+    Ok(kept.with_cookie(next_step))
 }
 
 fn with_cookie_of(session: &ApiResponse, mut response: Response) -> Response {
@@ -121,7 +149,7 @@ async fn render(api: &ApiClient, url: &Url, user: &str, notice: Option<Markup>) 
         @if !is_only_way { (providers) h2 { "Local user" } }
         form method="post" action=(action.href()) {
             (credential_fields(user))
-            (code_field("Code", "Only with a second factor. A recovery code works too."))
+            (code_field("Code", "Only with a second factor. A recovery code works too.", false))
             button.primary[is_only_way] { "Sign in" }
         }
         @if is_only_way {
@@ -146,11 +174,12 @@ fn credential_fields(user: &str) -> Markup {
     }
 }
 
-fn code_field(label: &str, help: &str) -> Markup {
+fn code_field(label: &str, help: &str, is_only_field: bool) -> Markup {
     html! {
         div.field {
             label for="code" { (label) }
-            input #code name="code" autocomplete="one-time-code" autocapitalize="none" spellcheck="false" aria-describedby="code-help";
+            input #code name="code" required[is_only_field] autofocus[is_only_field]
+                autocomplete="one-time-code" autocapitalize="none" spellcheck="false" aria-describedby="code-help";
             span.muted #code-help { (help) }
         }
     }

@@ -32,6 +32,8 @@ use crate::{
     wording,
 };
 
+#[doc(hidden)]
+pub use configuration::ClientAuthentication;
 pub use configuration::{CONFIRMATION_SECONDS_MAX, CONFIRMATION_SECONDS_MIN, Change, Client, Configuration, GROUPS_MAX};
 pub use refusal::{Cause, Refusal};
 pub use sign_in::{Authorization, Claims, External, Preview, preview, user_with_subject};
@@ -218,6 +220,7 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
                 check_all_rights(state, actor)?;
             }
             let configuration = Box::new(Configuration::changed(state, actor, Some(current), change)?);
+            sign_in::check_grants_of_users(state, *provider, &configuration)?;
             if *configuration != current.configuration {
                 let (old, new) = (&current.configuration.groups, &configuration.groups);
                 let changed_groups =
@@ -326,7 +329,11 @@ impl NounCommand for Command {
     }
 
     fn level(&self) -> Level {
-        Level::SIXTH
+        match self {
+            Self::Create { values: change } | Self::Edit { change, .. } => change.level(),
+            Self::ReportRefusal { refusal, .. } if refusal.cause == Cause::TooManyGrants => Level::SEVENTH,
+            _ => Level::SIXTH,
+        }
     }
 }
 

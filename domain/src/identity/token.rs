@@ -495,6 +495,10 @@ impl NounCommand for Command {
             Self::Issue { service: false, .. } if user.is_some() => Required::Actor(actor.is_client()),
             Self::Issue { .. } => Required::permission(Permission::TokenIssue, Place::FLEET),
             Self::Revoke { token } if is_own(token) => Required::Actor(true),
+            // A disabled or unconfirmed user can submit nothing, so the node ends the session when that user signs out.
+            Self::Revoke { token } if matches!(actor, Actor::AuthorityNode(_)) && state.level() >= Level::SEVENTH => {
+                Required::Actor(state.tokens().get(*token).is_some_and(|token| token.session.is_some()))
+            }
             Self::Revoke { .. } => Required::permission(Permission::TokenRevoke, Place::FLEET),
             Self::SignIn { user, .. } | Self::SignInWithCode { user, .. } => Required::Actor(actor == Actor::SignIn(*user)),
             Self::Renew { token } => Required::Actor(actor.token() == Some(*token)),

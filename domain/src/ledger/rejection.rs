@@ -543,6 +543,10 @@ pub enum FieldFault {
     Reserved {
         name: String,
     },
+    /// The groups of a user would add up to more grants than a user can have. From feature level 7 on.
+    TooManyGrants {
+        user: UserId,
+    },
 }
 
 /// An object that blocks a removal, or that the caller can choose.

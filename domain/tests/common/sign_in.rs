@@ -4,7 +4,10 @@ use bursar_domain::{
     Event, Hash, IdentityProviderId, Record,
     channel::{SealedSecret, SealedUrl},
     encoding::{DecodeError, decode, encode},
-    identity_provider::{self, Authorization, Cause, Change, Claims, Client, Configuration, External, IdentityProvider, Refusal},
+    identity_provider::{
+        self, Authorization, Cause, Change, Claims, Client, ClientAuthentication, Configuration, External, IdentityProvider,
+        Refusal,
+    },
     second_factor::{CodeFault, Proof, SecondFactor},
     token::{self, NewSession},
 };
@@ -21,6 +24,10 @@ pub(super) fn variants() -> Vec<Specimen> {
     let rows = family! { "identity_provider": IdentityProvider => IdentityProvider, |row| row, |row| row;
         "failing": IdentityProvider { failure: Some(_), .. } =>
             IdentityProvider { id: PROVIDER, configuration: *configuration(), used: vec![], failure: Some(denied()), created: STAMP, changed: STAMP },
+        "seventh_level": IdentityProvider { configuration: Configuration { trusts_unverified_email: true, .. }, .. } => {
+            let configuration = Configuration { client_authentication: ClientAuthentication::Post, trusts_unverified_email: true, ..*configuration() };
+            IdentityProvider { id: PROVIDER, configuration, used: vec![], failure: None, created: STAMP, changed: STAMP }
+        },
         "used": IdentityProvider { failure: None, .. } =>
             IdentityProvider { id: PROVIDER, configuration: *configuration(), used: vec![AUTHORIZATION], failure: None, created: STAMP, changed: STAMP },
     };
@@ -49,6 +56,18 @@ pub(super) fn variants() -> Vec<Specimen> {
         "no_group": Cause::NoGroup => Cause::NoGroup,
         "provider_disabled": Cause::ProviderDisabled => Cause::ProviderDisabled,
         "user_disabled": Cause::UserDisabled => Cause::UserDisabled,
+        "too_many_grants": Cause::TooManyGrants => Cause::TooManyGrants,
+    };
+    fn authentication(submission: &Submission) -> &ClientAuthentication {
+        let Command::IdentityProvider(identity_provider::Command::Edit { change, .. }) = &submission.command else {
+            panic!("expected an edit")
+        };
+        change.client_authentication.as_ref().expect("a method")
+    }
+    let methods = family! { "client_authentication": ClientAuthentication => Submission, |method| submission(edit_of(method)), authentication;
+        "auto": ClientAuthentication::Auto => ClientAuthentication::Auto,
+        "basic": ClientAuthentication::Basic => ClientAuthentication::Basic,
+        "post": ClientAuthentication::Post => ClientAuthentication::Post,
     };
     fn fault(stored: &StoredRequest) -> &CodeFault {
         let Rejection::CodeRefused { fault } = refusal(stored) else { panic!("expected a refused code") };
@@ -69,7 +88,12 @@ pub(super) fn variants() -> Vec<Specimen> {
         "one_time_code": Proof::OneTimeCode { .. } => Proof::OneTimeCode { step: 58_000_000, key: Hash([5; 32]) },
         "recovery_code": Proof::RecoveryCode(_) => Proof::RecoveryCode(Hash([6; 32])),
     };
-    [rows, causes, faults, proofs].into_iter().flatten().collect()
+    [rows, causes, methods, faults, proofs].into_iter().flatten().collect()
+}
+
+fn edit_of(method: ClientAuthentication) -> Command {
+    let change = Change { client_authentication: Some(method), trusts_unverified_email: Some(true), ..Change::default() };
+    identity_provider::Command::Edit { provider: PROVIDER, change: Box::new(change) }.into()
 }
 
 fn sealed() -> SealedSecret {
@@ -91,6 +115,8 @@ pub(super) fn configuration() -> Box<Configuration> {
         ca_certificate: Some(CERTIFICATE.into()),
         proxy: Some(SealedUrl { origin: "http://proxy.example:3128".into(), sealed: sealed() }),
         enabled: true,
+        client_authentication: ClientAuthentication::Auto,
+        trusts_unverified_email: false,
     })
 }
 
@@ -112,6 +138,7 @@ pub(super) fn change() -> Box<Change> {
         ca_certificate,
         proxy,
         enabled: Some(true),
+        ..Change::default()
     })
 }
 

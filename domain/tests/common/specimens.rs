@@ -1573,6 +1573,7 @@ fn field_faults() -> Vec<Specimen> {
         "not_https": FieldFault::NotHttps => FieldFault::NotHttps,
         "set_by_provider": FieldFault::SetByProvider => FieldFault::SetByProvider,
         "identifies_users": FieldFault::IdentifiesUsers => FieldFault::IdentifiesUsers,
+        "too_many_grants": FieldFault::TooManyGrants { .. } => FieldFault::TooManyGrants { user: USER },
         "used_by": FieldFault::UsedBy { .. } => FieldFault::UsedBy { object: PROVIDER.into() },
         "reserved": FieldFault::Reserved { .. } => FieldFault::Reserved { name: "state".into() },
         "unknown_migration": FieldFault::UnknownMigration { .. } => FieldFault::UnknownMigration { name: "cpd.restore".into() },

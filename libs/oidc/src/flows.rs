@@ -13,7 +13,12 @@ use openidconnect::core::CoreJsonWebKeySet;
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
-use crate::{Identity, Pending, Provider, id_token, pending::Flow, provider::OAuthError};
+use crate::{
+    Identity, Pending, Provider, id_token,
+    identity::{Identified, Known},
+    pending::Flow,
+    provider::OAuthError,
+};
 
 /// The time in which a person must finish a sign-in.
 const PENDING_SECONDS_MAX: u64 = 600;
@@ -71,13 +76,16 @@ struct Tokens {
 struct RefreshToken {
     token: String,
     is_device: bool,
+    /// The groups claim, if UserInfo has had it for this person. Some providers omit the claim when the last group is gone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    user_info_claim: Option<String>,
 }
 
 /// The tokens of a response, and the keys that the provider had just before.
 struct Unverified {
     access_token: String,
     id_token: Option<String>,
-    sealed_refresh_token: Option<SealedSecret>,
+    refresh_token: Option<String>,
     keys: CoreJsonWebKeySet,
     is_device: bool,
 }
@@ -115,15 +123,23 @@ impl Provider<'_> {
         let Some(redirect_uri) = redirect_uri else {
             let unsupported = || Cause::ClientRefused.because("it does not offer the device flow");
             let endpoint = self.metadata.device_authorization_endpoint.as_deref().ok_or_else(unsupported)?;
-            let response: DeviceAuthorization = self.post(endpoint, self.client(true), &common).await??;
+            let mut verifier = None;
+            let mut response = self.post(endpoint, self.client(true), &common).await?;
+            // The standard has no PKCE in the device flow, so only a provider that refuses the plain request gets it.
+            if response.as_ref().is_err_and(|stated| stated.error == "invalid_request") {
+                let challenge = challenge_of(verifier.insert(self.random_text()).as_str());
+                let pkce = [("code_challenge_method", "S256"), ("code_challenge", challenge.as_str())];
+                response = self.post(endpoint, self.client(true), &[common.as_slice(), &pkce].concat()).await?;
+            }
+            let response: DeviceAuthorization = response?;
             let url = self.checked_url(response.verification_uri_complete.as_ref().unwrap_or(&response.verification_uri))?;
             return Ok(Started {
-                pending: pending(Flow::Device { device_code: response.device_code }, response.expires_in),
+                pending: pending(Flow::Device { device_code: response.device_code, verifier }, response.expires_in),
                 url: url.as_str().to_owned(),
                 device: Some((response.user_code, response.interval.unwrap_or(POLLING_SECONDS).clamp(1, 60))),
             });
         };
-        let [state, nonce, verifier] = [(); 3].map(|()| URL_SAFE_NO_PAD.encode(self.parts.entropy.array::<32>()));
+        let [state, nonce, verifier] = [(); 3].map(|()| self.random_text());
         // The standard lets a provider ignore `offline_access` without this, and the user would then get no refresh token.
         let needs_consent = self.configuration.scope.split(' ').any(|scope| scope == "offline_access")
             && !self.configuration.parameters.contains_key("prompt");
@@ -132,7 +148,7 @@ impl Provider<'_> {
             .extend_pairs(common)
             .extend_pairs(needs_consent.then_some(("prompt", "consent")))
             .extend_pairs([("state", state.as_str()), ("nonce", &nonce), ("code_challenge_method", "S256")])
-            .append_pair("code_challenge", &URL_SAFE_NO_PAD.encode(digest(&SHA256, verifier.as_bytes())))
+            .append_pair("code_challenge", &challenge_of(&verifier))
             .finish();
         let endpoint = self.checked_url(&self.metadata.authorization_endpoint)?;
         let url = format!("{}{}{query}", endpoint.as_str(), if endpoint.as_str().contains('?') { '&' } else { '?' });
@@ -155,8 +171,10 @@ impl Provider<'_> {
                 ];
                 Ok(Progress::Done(self.verify(self.redeem(&fields, false).await??, Some(nonce), None).await?))
             }
-            Flow::Device { device_code } => {
-                let fields = [("grant_type", "urn:ietf:params:oauth:grant-type:device_code"), ("device_code", device_code)];
+            Flow::Device { device_code, verifier } => {
+                let mut fields =
+                    vec![("grant_type", "urn:ietf:params:oauth:grant-type:device_code"), ("device_code", device_code.as_str())];
+                fields.extend(verifier.as_deref().map(|verifier| ("code_verifier", verifier)));
                 match self.redeem(&fields, true).await? {
                     Err(stated) if stated.error == "authorization_pending" => Ok(Progress::Waiting { is_too_fast: false }),
                     Err(stated) if stated.error == "slow_down" => Ok(Progress::Waiting { is_too_fast: true }),
@@ -167,17 +185,31 @@ impl Provider<'_> {
     }
 
     /// Asks for the present claims of a person who has signed in. A new refresh token replaces `sealed` even if a later step fails,
-    /// because the former one may no longer work.
+    /// because the former one may no longer work. [`Cause::InvalidResponse`] can concern this person alone, or all.
     #[boxed]
     pub async fn refresh(&self, subject: &str, sealed: &mut SealedSecret) -> Result<Identity, Refusal> {
         let stored = serde_json::from_str(&self.open(SEALED_REFRESH_TOKEN, sealed)?);
-        let RefreshToken { token, is_device } = stored.map_err(|_| Cause::Denied.because("the refresh token is unreadable"))?;
-        let response = self.redeem(&[("grant_type", "refresh_token"), ("refresh_token", &token)], is_device).await??;
-        if let Some(new) = &response.sealed_refresh_token {
+        let stored: RefreshToken = stored.map_err(|_| Cause::Denied.because("the refresh token is unreadable"))?;
+        let fields = [("grant_type", "refresh_token"), ("refresh_token", stored.token.as_str())];
+        let mut response = self.redeem(&fields, stored.is_device).await?.map_err(refusal_of_refresh)?;
+        let token = response.refresh_token.get_or_insert(stored.token).clone();
+        let has_groups_in_user_info = stored.user_info_claim.as_ref() == Some(&self.configuration.groups_claim);
+        *sealed = self.seal(token, stored.is_device, has_groups_in_user_info);
+        let identity = self.verify(response, None, Some(Known { subject, has_groups_in_user_info })).await?;
+        if let Some(new) = &identity.sealed_refresh_token {
             sealed.clone_from(new);
         }
-        let identity = self.verify(response, None, Some(subject)).await?;
-        Ok(Identity { sealed_refresh_token: Some(sealed.clone()), ..identity })
+        Ok(identity)
+    }
+
+    fn random_text(&self) -> String {
+        URL_SAFE_NO_PAD.encode(self.parts.entropy.array::<32>())
+    }
+
+    fn seal(&self, token: String, is_device: bool, has_groups_in_user_info: bool) -> SealedSecret {
+        let user_info_claim = has_groups_in_user_info.then(|| self.configuration.groups_claim.clone());
+        let stored = serde_json::to_vec(&RefreshToken { token, is_device, user_info_claim }).expect("texts and a flag");
+        SealedSecret(self.parts.cluster_key.seal(SEALED_REFRESH_TOKEN, &stored, self.parts.entropy))
     }
 
     fn code_of<'c>(&self, callback: Callback<'c>) -> Result<&'c str, Refusal> {
@@ -199,20 +231,16 @@ impl Provider<'_> {
     async fn redeem(&self, fields: &[(&str, &str)], is_device: bool) -> Result<Result<Unverified, OAuthError>, Refusal> {
         // A grant can be redeemed only once, so the request that can be repeated comes first.
         let keys = self.get(&self.metadata.jwks_uri, None).await?;
-        let seal = |token: String| {
-            let stored = serde_json::to_vec(&RefreshToken { token, is_device }).expect("a text and a flag");
-            SealedSecret(self.parts.cluster_key.seal(SEALED_REFRESH_TOKEN, &stored, self.parts.entropy))
-        };
         let response = self.post(&self.metadata.token_endpoint, self.client(is_device), fields).await?;
         Ok(response.map(|Tokens { access_token, id_token, refresh_token }| {
-            let sealed_refresh_token = refresh_token.filter(|token| token.len() <= REFRESH_TOKEN_BYTES_MAX).map(seal);
-            Unverified { access_token, id_token, sealed_refresh_token, keys, is_device }
+            let refresh_token = refresh_token.filter(|token| token.len() <= REFRESH_TOKEN_BYTES_MAX);
+            Unverified { access_token, id_token, refresh_token, keys, is_device }
         }))
     }
 
-    /// Only the flow for browsers has a `nonce`. The `subject` is known in a refresh, whose response needs no ID token.
-    async fn verify(&self, response: Unverified, nonce: Option<&str>, subject: Option<&str>) -> Result<Identity, Refusal> {
-        let Unverified { access_token, id_token, sealed_refresh_token, keys, is_device } = response;
+    /// Only the flow for browsers has a `nonce`. The person is `known` in a refresh, whose response needs no ID token.
+    async fn verify(&self, response: Unverified, nonce: Option<&str>, known: Option<Known<'_>>) -> Result<Identity, Refusal> {
+        let Unverified { access_token, id_token, refresh_token, keys, is_device } = response;
         let (issuer, client, now) = (&self.configuration.issuer, self.client(is_device), self.parts.clock.now_unix_ms());
         let verify = |token: &str, keys| id_token::verify(token, keys, issuer, &client.id, nonce, now);
         let claims = match id_token.as_deref().map(|token| (token, verify(token, keys))) {
@@ -223,6 +251,24 @@ impl Provider<'_> {
             Some((_, verified)) => Some(verified?),
             None => None,
         };
-        Ok(Identity { sealed_refresh_token, ..self.identify(claims, subject, &access_token).await? })
+        let Identified { claims, has_groups_in_user_info } = self.identify(claims, known, &access_token).await?;
+        let sealed_refresh_token = refresh_token.map(|token| self.seal(token, is_device, has_groups_in_user_info));
+        Ok(Identity { claims, sealed_refresh_token })
     }
+}
+
+fn challenge_of(verifier: &str) -> String {
+    URL_SAFE_NO_PAD.encode(digest(&SHA256, verifier.as_bytes()))
+}
+
+/// Dex does not use `invalid_grant`. It responds with `invalid_request` to a token that has ended, and with status 500 if its
+/// directory no longer has the person. It does the latter also while the directory is down, so that is no refusal.
+fn refusal_of_refresh(stated: OAuthError) -> Refusal {
+    let names_token = stated.error_description.as_ref().is_some_and(|text| text.to_lowercase().contains("refresh token"));
+    let cause = match stated.error.as_str() {
+        "invalid_request" if names_token => Cause::Denied,
+        "invalid_request" | "server_error" => Cause::InvalidResponse,
+        _ => return stated.into(),
+    };
+    Refusal { cause, ..Refusal::from(stated) }
 }

@@ -13,8 +13,12 @@ mod id_token;
 mod identity;
 mod pending;
 mod provider;
+#[cfg(test)]
+mod tests;
 
 pub use flows::{Callback, Progress, Started};
 pub use identity::Identity;
 pub use pending::Pending;
+#[doc(hidden)]
+pub use provider::BACKGROUND_TIMEOUT;
 pub use provider::{Parts, Provider};

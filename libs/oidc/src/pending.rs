@@ -18,8 +18,17 @@ pub struct Pending {
 
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Flow {
-    Code { state: String, nonce: String, verifier: String, redirect_uri: String },
-    Device { device_code: String },
+    Code {
+        state: String,
+        nonce: String,
+        verifier: String,
+        redirect_uri: String,
+    },
+    /// It has a `verifier` if the provider requires PKCE.
+    Device {
+        device_code: String,
+        verifier: Option<String>,
+    },
 }
 
 impl Pending {

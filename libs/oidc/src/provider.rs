@@ -5,7 +5,7 @@ use std::time::Duration;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bursar_domain::{
     channel::{SEALED_SECRET, SealedSecret, Url},
-    identity_provider::{Cause, Client, Configuration, Refusal, SEALED_CLIENT_SECRET},
+    identity_provider::{Cause, Client, ClientAuthentication, Configuration, Refusal, SEALED_CLIENT_SECRET},
 };
 use bursar_net::{ClusterKey, Entropy, HttpClient, HttpRequest, HttpResponse, WallClock};
 use serde::{Deserialize, de::DeserializeOwned};
@@ -13,6 +13,14 @@ use tokio::time::timeout;
 
 /// A sign-in makes several requests, and must fail with their cause before its own request times out.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(6);
+/// The timeout if no person waits. A late response can have the only copy of a new refresh token.
+#[doc(hidden)]
+pub const BACKGROUND_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Unlike the other statuses from 500 on, it can concern a single request.
+const INTERNAL_SERVER_ERROR: u16 = 500;
+
+const SECRET_FIELDS: [&str; 4] = ["code", "code_verifier", "device_code", "refresh_token"];
 
 /// What the client needs from its node.
 #[derive(Clone, Copy)]
@@ -28,6 +36,7 @@ pub struct Provider<'p> {
     pub(crate) parts: Parts<'p>,
     pub(crate) configuration: &'p Configuration,
     pub(crate) metadata: Metadata,
+    pub(crate) timeout: Duration,
 }
 
 #[derive(Default, Deserialize)]
@@ -66,7 +75,13 @@ impl From<OAuthError> for Refusal {
 
 impl<'p> Provider<'p> {
     pub async fn discover(parts: Parts<'p>, configuration: &'p Configuration) -> Result<Self, Refusal> {
-        let provider = Self { parts, configuration, metadata: Metadata::default() };
+        Self::discover_within(parts, configuration, REQUEST_TIMEOUT).await
+    }
+
+    /// Like [`Self::discover`], with another timeout for this request and each later one.
+    #[doc(hidden)]
+    pub async fn discover_within(parts: Parts<'p>, configuration: &'p Configuration, timeout: Duration) -> Result<Self, Refusal> {
+        let provider = Self { parts, configuration, metadata: Metadata::default(), timeout };
         let url = format!("{}/.well-known/openid-configuration", configuration.issuer.trim_end_matches('/'));
         let metadata: Metadata = provider.get(&url, None).await?;
         if metadata.issuer != configuration.issuer {
@@ -92,7 +107,11 @@ impl<'p> Provider<'p> {
     }
 
     pub(crate) async fn get<T: DeserializeOwned>(&self, url: &str, authorization: Option<&str>) -> Result<T, Refusal> {
-        parse(url, &self.request(url, authorization, &[]).await?)
+        let response = self.request(url, authorization, &[]).await?;
+        if response.status == INTERNAL_SERVER_ERROR {
+            return Err(Cause::Unreachable.because(self.status_of(url, response.status)?));
+        }
+        parse(url, &response)
     }
 
     /// Posts a form as a client. The inner error is one that the provider has stated.
@@ -104,7 +123,11 @@ impl<'p> Provider<'p> {
     ) -> Result<Result<T, OAuthError>, Refusal> {
         let secret = client.sealed_secret.as_ref().map(|sealed| self.open(SEALED_CLIENT_SECRET, sealed)).transpose()?;
         let methods = &self.metadata.token_endpoint_auth_methods_supported;
-        let has_basic = methods.is_empty() || methods.iter().any(|method| method == "client_secret_basic");
+        let has_basic = match self.configuration.client_authentication {
+            ClientAuthentication::Auto => methods.is_empty() || methods.iter().any(|method| method == "client_secret_basic"),
+            ClientAuthentication::Basic => true,
+            ClientAuthentication::Post => false,
+        };
         let mut form = fields.to_vec();
         // Some providers refuse a request for tokens that names the client twice, and others need the ID for a device code.
         if secret.is_none() || !has_basic || url != self.metadata.token_endpoint {
@@ -114,12 +137,16 @@ impl<'p> Provider<'p> {
         let encode = |text: &str| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
         let basic = |secret: &str| format!("Basic {}", STANDARD.encode(format!("{}:{}", encode(&client.id), encode(secret))));
         let response = self.request(url, secret.as_deref().filter(|_| has_basic).map(basic).as_deref(), &form).await?;
+        if response.status == INTERNAL_SERVER_ERROR {
+            let error_description = Some(self.status_of(url, response.status)?);
+            return Ok(Err(OAuthError { error: "server_error".to_owned(), error_description }));
+        }
         match serde_json::from_slice::<OAuthError>(&response.body) {
             Ok(mut stated) => {
                 // The text is shown to strangers and stored, and a provider may quote the request.
                 let hide = |text: String, (_, value): &(&str, &str)| text.replace(value, "…");
                 let own = secret.as_deref().map(|secret| ("client_secret", secret));
-                let secrets = fields.iter().filter(|(name, _)| name.contains("code") || name.contains("token")).chain(&own);
+                let secrets = fields.iter().filter(|(name, _)| SECRET_FIELDS.contains(name)).chain(&own);
                 stated.error_description = stated.error_description.map(|text| secrets.fold(text, hide));
                 Ok(Err(stated))
             }
@@ -133,14 +160,18 @@ impl<'p> Provider<'p> {
         let ca_certificate = self.configuration.ca_certificate.as_deref();
         let request = HttpRequest { url: url.as_str(), authorization, form, ca_certificate, proxy: proxy.as_deref() };
         let http = self.parts.http.ok_or_else(|| Cause::Unreachable.because("this node has no HTTP client"))?;
-        let timed_out = |_| Err(format!("no response from {} within {} s", url.origin(), REQUEST_TIMEOUT.as_secs()));
-        let response = timeout(REQUEST_TIMEOUT, http.request(request)).await.unwrap_or_else(timed_out);
+        let timed_out = |_| Err(format!("no response from {} within {} s", url.origin(), self.timeout.as_secs()));
+        let response = timeout(self.timeout, http.request(request)).await.unwrap_or_else(timed_out);
         match response.map_err(|error| Cause::Unreachable.because(error))? {
-            HttpResponse { status: status @ (429 | 500..), .. } => {
-                Err(Cause::Unreachable.because(format!("{} responds with status {status}", url.origin())))
+            HttpResponse { status: status @ (429 | 501..), .. } => {
+                Err(Cause::Unreachable.because(self.status_of(url.as_str(), status)?))
             }
             response => Ok(response),
         }
+    }
+
+    fn status_of(&self, url: &str, status: u16) -> Result<String, Refusal> {
+        Ok(format!("{} responds with status {status}", self.checked_url(url)?.origin()))
     }
 
     pub(crate) fn open(&self, purpose: &str, sealed: &SealedSecret) -> Result<String, Refusal> {

@@ -2,10 +2,11 @@
 //
 // POST /control changes `state`. Faults are added around the provider, so its own checks stay as they are.
 
-const { generateKeyPairSync, randomUUID, sign } = require("node:crypto");
+const { createHash, generateKeyPairSync, randomUUID, sign } = require("node:crypto");
 const { readFileSync } = require("node:fs");
 const { createServer } = require("node:https");
 const { text } = require("node:stream/consumers");
+const { setTimeout } = require("node:timers/promises");
 
 const [packages, settingsFile] = process.argv.slice(2);
 const { Provider } = require(require.resolve("oidc-provider", { paths: [packages] }));
@@ -20,6 +21,14 @@ const state = {
   forgery: null,
   // Whether ID tokens have all claims. Otherwise only the UserInfo endpoint has them.
   claims_in_id_token: true,
+  groups_in_user_info: true,
+  id_token_in_refresh: true,
+  // The delay of the next response to a refresh, after its token was replaced.
+  next_refresh_seconds: 0,
+  // The status with which a refresh fails, for each subject. The error is `invalid_request`, as from Dex.
+  refresh_failures: {},
+  // What the device flow requires: "pkce" like Keycloak, "secret_in_form" like Dex, or "blocked".
+  device_flow: [],
 };
 
 const newKey = () => ({ kid: randomUUID(), privateKey: generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey });
@@ -50,6 +59,35 @@ function adapter(model) {
   };
 }
 
+function findAccount(context, sub) {
+  if (context.oidc.params?.grant_type === "refresh_token") context.state.failure = state.refresh_failures[sub];
+  return !context.state.failure && state.people[sub] && { accountId: sub, claims: () => ({ sub, ...state.people[sub] }) } || undefined;
+}
+
+// The PKCE challenge of each device code.
+const challenges = new Map();
+
+// Changes a response of the provider as `state` demands.
+async function deviate(context) {
+  const form = context.oidc?.body ?? {};
+  const fail = (status, error) => Object.assign(context, { status, body: { error } });
+  if (context.body?.device_code) {
+    if (state.device_flow.includes("blocked")) return fail(400, "unauthorized_client");
+    if (state.device_flow.includes("secret_in_form") && !form.client_secret) return fail(401, "invalid_client");
+    if (state.device_flow.includes("pkce") && form.code_challenge_method !== "S256") return fail(400, "invalid_request");
+    challenges.set(context.body.device_code, form.code_challenge);
+  }
+  const challenge = form.code_verifier && createHash("sha256").update(form.code_verifier).digest("base64url");
+  if (form.device_code && challenge !== challenges.get(form.device_code)) return fail(400, "invalid_grant");
+  if (context.state.failure) return fail(context.state.failure, "invalid_request");
+  if (context.oidc?.route === "userinfo" && !state.groups_in_user_info) delete context.body.groups;
+  if (form.grant_type !== "refresh_token") return;
+  if (!state.id_token_in_refresh) delete context.body.id_token;
+  const seconds = state.next_refresh_seconds;
+  state.next_refresh_seconds = 0;
+  await setTimeout(seconds * 1000);
+}
+
 function newProvider(key) {
   const provider = new Provider(`https://localhost:${port}`, {
     adapter,
@@ -60,7 +98,7 @@ function newProvider(key) {
     conformIdTokenClaims: !state.claims_in_id_token,
     pkce: { required: () => true },
     rotateRefreshToken: true,
-    findAccount: (_, sub) => state.people[sub] && { accountId: sub, claims: () => ({ sub, ...state.people[sub] }) },
+    findAccount,
     // The default pages load fonts from the internet.
     renderError: (context, error) => { context.type = "html"; context.body = page(JSON.stringify(error)); },
     features: {
@@ -78,6 +116,7 @@ function newProvider(key) {
   provider.use(async (context, next) => {
     if (context.path.startsWith("/interaction/")) return interact(provider, context);
     await next();
+    await deviate(context);
     if (context.body?.device_code) context.body.interval = 1;
     if (context.body?.id_token && state.forgery) context.body.id_token = forge(context.body.id_token, key);
   });

@@ -19,6 +19,15 @@ impl Failure {
             .retry_after_ms(wait_ms)
     }
 
+    /// A network has exceeded its rate of requests that reach an identity provider.
+    pub(crate) fn too_many_sign_ins() -> Self {
+        let detail = "This network has sent too many requests to sign in through an identity provider. Wait 1 s.";
+        Self::new(StatusCode::TOO_MANY_REQUESTS, code::SIGN_IN_DELAYED, "Sign-in delayed", detail)
+            .hint("The identity provider was not asked. Retry after the time in Retry-After.")
+            .fate(Fate::NotDone)
+            .retry_after_ms(1_000)
+    }
+
     /// A sign-in through an identity provider has failed.
     pub(crate) fn single_sign_on_refused(refusal: Refusal, state: &State) -> Self {
         if refusal.cause != Cause::Unreachable {

@@ -60,6 +60,38 @@ pub struct Channel {
     pub etag: String,
 }
 
+/// A mail server or a webhook that receives notifications. Its password or secret is never shown.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ChannelDetails {
+    #[serde(flatten)]
+    pub channel: Channel,
+    /// Number of users who have one of its roles, but no usable e-mail address.
+    #[serde(default)]
+    pub users_without_address: u64,
+}
+
+impl ChannelDetails {
+    pub fn of(state: &State, channel: &channel::Channel) -> Self {
+        let missed = state.users().iter().filter(|user| channel.recipients.cannot_reach(state, user));
+        Self { channel: Channel::of(state, channel), users_without_address: missed.count() as u64 }
+    }
+
+    pub fn warning(&self) -> Option<String> {
+        let missed = missed_users(self.users_without_address)?;
+        Some(format!("{missed} Give local users an address. For the others, test their identity provider."))
+    }
+}
+
+/// The sentence about users who get no mails. `None` if there are none.
+pub(crate) fn missed_users(count: u64) -> Option<String> {
+    match count {
+        0 => None,
+        1 => Some("1 user has no usable e-mail address, and gets no alert mails.".to_owned()),
+        _ => Some(format!("{count} users have no usable e-mail address, and get no alert mails.")),
+    }
+}
+
 /// A mail server and the recipients of its messages.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct MailChannel {

@@ -21,7 +21,7 @@ pub static SHARED_DECODERS: &[fn(&[u8]) -> bool] = &[
     decode::<Page<crate::device_groups::DeviceGroup>>,
     decode::<Page<crate::devices::Device>>,
     decode::<Page<crate::drains::Drain>>,
-    decode::<Page<crate::identity_providers::IdentityProvider>>,
+    decode::<Page<crate::identity_providers::IdentityProviderDetails>>,
     decode::<Page<crate::moves::Move>>,
     decode::<Page<crate::notifications::Notification>>,
     decode::<Page<crate::operations::Operation>>,

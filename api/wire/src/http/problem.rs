@@ -121,7 +121,7 @@ pub mod code {
     pub const TLS_REQUIRED: &str = "tls_required";
     /// The credential is missing or unknown. Status 401.
     pub const UNAUTHENTICATED: &str = "unauthenticated";
-    /// Signing in is delayed after failures. Status 429, with `Retry-After`.
+    /// Signing in is delayed after failures, or after too many requests. Status 429, with `Retry-After`.
     pub const SIGN_IN_DELAYED: &str = "sign_in_delayed";
     /// A change with a session cookie from another website. Status 403.
     pub const FOREIGN_ORIGIN: &str = "foreign_origin";

@@ -86,6 +86,29 @@ pub struct AuthorizationResult {
     pub slow_down: bool,
 }
 
+/// The result of an attempt to finish a sign-in. In the device flow, it has neither a session nor a test until the person has
+/// signed in.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct AuthorizationDetails {
+    #[serde(flatten)]
+    pub result: AuthorizationResult,
+    /// Further results of a test; otherwise absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub checks: Option<ProviderChecks>,
+}
+
+/// What a test has found about the time after a sign-in.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ProviderChecks {
+    /// Why a confirmation with the refresh token would fail, or would change the user's roles; null if it would not.
+    pub confirmation_failure: Option<String>,
+    /// Why the user would get no alert mails; null if the user would have an e-mail address.
+    pub email_warning: Option<String>,
+}
+
 /// The claims that an identity provider sends, and what a sign-in with them would do.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ProviderTest {

@@ -3,26 +3,25 @@
 //! A refresh token may work only once. So a node finishes the confirmations that it has begun even if it loses the leadership, and
 //! forwards their results. The new leader waits for those before it begins.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+mod failures;
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use bursar_domain::{
-    Actor, IdentityProviderId, ObjectRef, Timestamp, UserId,
-    channel::SealedSecret,
-    identity_provider::{Cause, Command, IdentityProvider, Refusal},
+    Actor, IdentityProviderId, ObjectRef, State, Timestamp, UserId,
+    identity_provider::{Cause, Command, IdentityProvider, Refusal, users_of},
     plan::confirmations::{due, is_in_use},
 };
 use bursar_host::World;
 use bursar_macros::boxed;
 use bursar_net::{ClusterKey, TaskSet};
-use bursar_oidc::{Parts, Provider};
+use bursar_oidc::{BACKGROUND_TIMEOUT, Parts, Provider};
 use bursar_protocol::cluster_key_at;
 use bursar_raft::{Consistency, Node, internal_submission};
-use futures_util::future::join_all;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tracing::{debug, warn};
+
+use self::failures::{Attempt, Failures, NewestToken, Outcome};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const LEDGER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -30,8 +29,10 @@ const LEDGER_TIMEOUT: Duration = Duration::from_secs(10);
 const CONCURRENCY: usize = 8;
 /// The longest time between two probes of a provider, and for which it can fail without an alert.
 const PATIENCE_MAX: Duration = Duration::from_secs(60);
-/// The longest time for which a new leader waits for the results of the former one. It exceeds the timeout of the request for new tokens.
+/// The longest time for which a new leader confirms no user, while it waits for the results of the former one.
 const HANDOVER_MAX: Duration = Duration::from_secs(7);
+/// The time for which it waits for a slow result, for the users whose confirmation allows that.
+const SLOW_HANDOVER: Duration = BACKGROUND_TIMEOUT.saturating_add(HANDOVER_MAX);
 
 #[derive(Clone)]
 pub(crate) struct Confirmer {
@@ -40,20 +41,28 @@ pub(crate) struct Confirmer {
     pub(crate) cluster_key: ClusterKey,
 }
 
-/// The users whose last attempt has failed, each with the confirmation that it was based on, and its newest refresh token.
-type Retries = BTreeMap<UserId, (Timestamp, SealedSecret)>;
-
-enum Round {
-    /// Nothing new is known about the provider.
-    Idle,
-    Succeeded,
+/// What the task of one provider keeps between its rounds.
+struct Progress {
+    /// A slow confirmation outlasts its round, so that it does not hold up the others.
+    tasks: TaskSet<(Attempt, Outcome)>,
+    running: BTreeSet<UserId>,
+    failures: Failures,
+    leading_since: Instant,
 }
 
-struct Attempt {
-    user: UserId,
-    subject: String,
-    previous: Timestamp,
-    token: SealedSecret,
+impl Progress {
+    /// Waits for a confirmation to end. Returns whether the provider has decided about the user, or `None` if none is running.
+    async fn next(&mut self) -> Option<bool> {
+        let (attempt, outcome) = match self.tasks.join_next().await? {
+            // The runtime is shutting down.
+            Err(error) if error.is_cancelled() => return None,
+            joined => joined.expect("a confirmation does not panic"),
+        };
+        let is_decided = matches!(outcome, Outcome::Confirmed | Outcome::Refused);
+        self.running.remove(&attempt.user);
+        self.failures.record(attempt, outcome, Instant::now());
+        Some(is_decided)
+    }
 }
 
 impl Confirmer {
@@ -72,99 +81,155 @@ impl Confirmer {
 
     /// Ends when the provider is removed.
     async fn serve(self, id: IdentityProviderId) {
-        let mut retries = Retries::new();
+        let mut progress = Progress {
+            tasks: TaskSet::new(),
+            running: BTreeSet::new(),
+            failures: Failures::default(),
+            leading_since: Instant::now(),
+        };
         let mut succeeded_at = Instant::now();
         let mut failing_since = None;
         let mut last_term = None;
         loop {
             let term = self.node.wait_for_leadership().await;
             let Some(provider) = self.node.latest().identity_providers().get(id).cloned() else { return };
-            let confirmation = Duration::from_millis(provider.configuration.confirmation_ms());
+            let confirmation = confirmation_time(&provider);
             if last_term.replace(term) != Some(term) {
                 failing_since = None;
+                progress.failures.forget_causes();
+                progress.leading_since = Instant::now();
                 sleep((confirmation / 6).min(HANDOVER_MAX)).await;
                 continue;
             }
             let patience = (confirmation / 3).min(PATIENCE_MAX);
-            let is_probe_due = provider.failure.is_some() || succeeded_at.elapsed() >= patience;
-            match self.round(&provider, &mut retries, is_probe_due).await {
-                Ok(Round::Idle) => failing_since = None,
-                Ok(Round::Succeeded) => {
-                    (succeeded_at, failing_since) = (Instant::now(), None);
-                    if provider.failure.is_some() {
-                        self.submit(id.into(), Command::ReportRecovery { provider: id }).await;
-                    }
-                }
-                Err(refusal) => {
-                    warn!(provider = id.0, %refusal, "cannot confirm users, retrying");
-                    let is_known = provider.failure.as_ref().is_some_and(|known| known.cause == refusal.cause);
-                    if failing_since.get_or_insert_with(Instant::now).elapsed() >= patience && !is_known {
-                        failing_since = None;
-                        let report = Command::ReportRefusal { provider: id, refusal, address: None, unreported: 0 };
-                        self.submit(id.into(), report).await;
-                    }
-                }
-            }
+            let is_probe_due = provider.failure.is_some() || failing_since.is_some() || succeeded_at.elapsed() >= patience;
             // Ten attempts fit into the time between the first one and the end of a confirmation.
-            sleep((confirmation / 15).clamp(CHECK_INTERVAL, 10 * CHECK_INTERVAL)).await;
+            let next_round = Instant::now() + (confirmation / 15).clamp(CHECK_INTERVAL, 10 * CHECK_INTERVAL);
+            let has_succeeded = self.round(&provider, &mut progress, is_probe_due, next_round).await;
+            let name = |user: UserId| self.node.latest().name_of(user.into()).unwrap_or_default();
+            let failure = progress.failures.of_provider(confirmation, Instant::now(), name);
+            if let Some(failure) = failure {
+                warn!(provider = id.0, refusal = %failure.refusal, "cannot confirm users, retrying");
+                let is_known = provider.failure.as_ref().is_some_and(|known| failure.is_described_by(known));
+                if failing_since.get_or_insert_with(Instant::now).elapsed() >= patience && !is_known {
+                    failing_since = None;
+                    let report = Command::ReportRefusal { provider: id, refusal: failure.refusal, address: None, unreported: 0 };
+                    self.submit(id.into(), report).await;
+                }
+            } else {
+                failing_since = None;
+                if has_succeeded {
+                    succeeded_at = Instant::now();
+                }
+                if has_succeeded && provider.failure.is_some() {
+                    self.submit(id.into(), Command::ReportRecovery { provider: id }).await;
+                }
+            }
+            sleep_until(next_round).await;
         }
     }
 
-    /// Confirms the users that are due, and returns the last failure. Without any, a probe reads the discovery document.
-    async fn round(&self, row: &IdentityProvider, retries: &mut Retries, is_probe_due: bool) -> Result<Round, Refusal> {
-        let mut users = due(&self.node.latest(), row, self.node.time().ledger);
+    /// Confirms the users that are due. Without any, a probe reads the discovery document. Returns whether anything has succeeded.
+    async fn round(&self, row: &Arc<IdentityProvider>, progress: &mut Progress, is_probe_due: bool, end: Instant) -> bool {
+        let state = self.node.latest();
+        let now = self.node.time().ledger;
+        let confirmation = confirmation_time(row);
+        let mut users = due(&state, row, now);
+        progress.failures.retain(&users, |user| confirmed_at(&state, user));
+        if !is_in_use(&state, row) && row.failure.is_none() {
+            progress.failures.forget_causes();
+            return false;
+        }
+        if users.is_empty() && progress.running.is_empty() {
+            drop(state);
+            return is_probe_due && self.probe(row, &mut progress.failures).await;
+        }
+        if progress.failures.needs_witness(confirmation, Instant::now()) {
+            let others =
+                users_of(&state, row.id).filter(|(user, external)| user.enabled && external.sealed_refresh_token.is_some());
+            users.extend(progress.failures.witness(others.map(|(user, external)| (user.id, external.confirmed_at))));
+        }
+        if progress.leading_since.elapsed() < SLOW_HANDOVER {
+            users.retain(|user| !can_await_handover(confirmed_at(&state, *user), confirmation, now));
+        }
+        drop(state);
         // Users who keep failing must not hold up the others.
-        users.sort_by_key(|user| retries.contains_key(user));
-        let is_needed = is_in_use(&self.node.latest(), row) || row.failure.is_some();
-        if !is_needed || users.is_empty() && !is_probe_due {
-            return Ok(Round::Idle);
+        users.sort_by_key(|user| progress.failures.failed_at(*user));
+        let mut has_succeeded = false;
+        let mut failures_in_a_row = 0;
+        for user in users {
+            if progress.running.len() >= CONCURRENCY {
+                let is_decided = progress.next().await == Some(true);
+                has_succeeded |= is_decided;
+                failures_in_a_row = if is_decided { 0 } else { failures_in_a_row + 1 };
+                // The rest is for the next round, which sees newer settings.
+                if failures_in_a_row >= CONCURRENCY || Instant::now() >= end {
+                    break;
+                }
+            }
+            if progress.running.insert(user) {
+                let attempt = progress.failures.attempt(user, confirmation, Instant::now());
+                progress.tasks.spawn(self.clone().run_attempt(Arc::clone(row), attempt));
+            }
         }
-        let (world, cluster_key) = (&self.world, &cluster_key_at(&self.cluster_key, &self.node.latest()));
+        while let Ok(Some(is_decided)) = timeout_at(end, progress.next()).await {
+            has_succeeded |= is_decided;
+        }
+        has_succeeded
+    }
+
+    async fn probe(&self, row: &IdentityProvider, failures: &mut Failures) -> bool {
+        let cluster_key = cluster_key_at(&self.cluster_key, &self.node.latest());
+        failures.of_discovery = self.discover(row, &cluster_key).await.err();
+        failures.of_discovery.is_none()
+    }
+
+    async fn discover<'p>(&'p self, row: &'p IdentityProvider, cluster_key: &'p ClusterKey) -> Result<Provider<'p>, Refusal> {
+        let world = &self.world;
         let parts = Parts { http: world.sender.http_client(), clock: &*world.clock, entropy: &*world.entropy, cluster_key };
-        let provider = Provider::discover(parts, &row.configuration).await?;
-        let mut result = Ok(Round::Succeeded);
-        for users in users.chunks(CONCURRENCY) {
-            // A refresh token may work only once, so a leader that cannot store the next one must not use it.
-            let read = self.node.read(Consistency::Linearizable, None, Instant::now() + LEDGER_TIMEOUT).await;
-            if read.is_err() || self.node.leader() != Some(self.node.id()) {
-                return result.map(|_| Round::Idle);
-            }
-            drop(read);
-            let mut attempts: Vec<_> = users.iter().filter_map(|user| self.attempt(*user, retries.remove(user))).collect();
-            let confirmed = join_all(attempts.iter_mut().map(|attempt| self.confirm(&provider, row, attempt))).await;
-            let failed = attempts.into_iter().zip(&confirmed).filter(|(_, result)| result.is_err());
-            retries.extend(failed.map(|(attempt, _)| (attempt.user, (attempt.previous, attempt.token))));
-            let is_down = !confirmed.is_empty()
-                && confirmed.iter().all(|it| it.as_ref().is_err_and(|refusal| refusal.cause == Cause::Unreachable));
-            result = confirmed.into_iter().find_map(Result::err).map_or(result, Err);
-            if is_down {
-                break;
-            }
+        Provider::discover_within(parts, &row.configuration, BACKGROUND_TIMEOUT).await
+    }
+
+    async fn run_attempt(self, row: Arc<IdentityProvider>, mut attempt: Attempt) -> (Attempt, Outcome) {
+        let outcome = self.confirm(&row, &mut attempt).await;
+        (attempt, outcome)
+    }
+
+    async fn confirm(&self, row: &IdentityProvider, attempt: &mut Attempt) -> Outcome {
+        let user = attempt.user;
+        let cluster_key = cluster_key_at(&self.cluster_key, &self.node.latest());
+        let provider = match self.discover(row, &cluster_key).await {
+            Ok(provider) => provider,
+            Err(refusal) => return Outcome::NotDiscovered(refusal),
+        };
+        // A refresh token may work only once, so a leader that cannot store the next one must not use it.
+        let is_current = self.node.read(Consistency::Linearizable, None, Instant::now() + LEDGER_TIMEOUT).await.is_ok();
+        if !is_current || self.node.leader() != Some(self.node.id()) {
+            return Outcome::Skipped;
         }
-        result
-    }
-
-    /// `None` if the user can no longer be confirmed.
-    fn attempt(&self, user: UserId, retry: Option<(Timestamp, SealedSecret)>) -> Option<Attempt> {
-        let external = self.node.latest().users().get(user)?.external.clone()?;
-        let previous = external.confirmed_at?;
-        let token =
-            retry.filter(|(based_on, _)| *based_on == previous).map(|(_, token)| token).or(external.sealed_refresh_token)?;
-        Some(Attempt { user, subject: external.subject, previous, token })
-    }
-
-    async fn confirm(&self, provider: &Provider<'_>, row: &IdentityProvider, attempt: &mut Attempt) -> Result<(), Refusal> {
-        let Attempt { user, previous, .. } = *attempt;
+        let Some(external) = self.node.latest().users().get(user).and_then(|user| user.external.clone()) else {
+            return Outcome::Skipped;
+        };
+        let Some((previous, sealed)) = external.confirmed_at.zip(external.sealed_refresh_token) else { return Outcome::Skipped };
+        attempt.token.take_if(|token| token.based_on != previous);
+        let token = attempt.token.get_or_insert(NewestToken { based_on: previous, sealed });
         let asked_at = self.node.time().ledger;
-        let response = match provider.refresh(&attempt.subject, &mut attempt.token).await {
+        let response = match provider.refresh(&external.subject, &mut token.sealed).await {
             Ok(identity) => Ok(Box::new(identity.for_ledger(&row.configuration, asked_at))),
             Err(refusal) if matches!(refusal.cause, Cause::Denied | Cause::WrongSubject | Cause::TooManyGroups) => Err(refusal),
+            Err(refusal) if attempt.is_last && refusal.cause == Cause::InvalidResponse => {
+                Err(Cause::Denied.because(format!("it confirms others, but keeps failing for this user: {}", refusal.detail)))
+            }
             // The provider has said nothing about the user, whose confirmation runs out unless a later attempt succeeds.
-            Err(failure) => return Err(failure),
+            Err(refusal) => {
+                warn!(provider = row.id.0, user = user.0, %refusal, "cannot confirm a user, retrying");
+                return Outcome::Failed(refusal);
+            }
         };
         bursar_net::point!("confirmation.received");
+        let outcome = if response.is_ok() { Outcome::Confirmed } else { Outcome::Refused };
         self.submit(user.into(), Command::Confirm { user, previous, response }).await;
-        Ok(())
+        outcome
     }
 
     /// Retries until the command is decided, because it can have the only copy of a new refresh token.
@@ -175,5 +240,34 @@ impl Confirmer {
             debug!(command = %submission.command, %error, "proposal not decided, retrying");
             sleep(CHECK_INTERVAL).await;
         }
+    }
+}
+
+const fn confirmation_time(provider: &IdentityProvider) -> Duration {
+    Duration::from_millis(provider.configuration.confirmation_ms())
+}
+
+fn confirmed_at(state: &State, user: UserId) -> Option<Timestamp> {
+    state.users().get(user)?.external.as_ref()?.confirmed_at
+}
+
+/// Whether a confirmation outlasts the wait for the former leader, and a slow response after it.
+fn can_await_handover(confirmed_at: Option<Timestamp>, confirmation: Duration, now: Timestamp) -> bool {
+    confirmed_at.is_some_and(|at| Duration::from_millis(now.since_ms(at)) + 2 * SLOW_HANDOVER < confirmation)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn new_leader_waits_longer_only_if_the_confirmation_lasts() {
+        let waits = |confirmation_s, age_s: u64| {
+            can_await_handover(Some(Timestamp(0)), Duration::from_secs(confirmation_s), Timestamp(age_s * 1_000))
+        };
+        assert!(waits(900, 300));
+        assert!(!waits(900, 800));
+        assert!(!waits(900, 5_000));
+        assert!(!waits(60, 20));
     }
 }

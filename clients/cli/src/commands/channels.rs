@@ -10,7 +10,7 @@ use std::{
 
 use bursar_wire::{
     Password, Secret,
-    channels::{Channel, ChannelValues, MailSecurity, WebhookFormat},
+    channels::{Channel, ChannelDetails, ChannelValues, MailSecurity, WebhookFormat},
     durations,
     roles::Role,
     text,
@@ -175,6 +175,14 @@ fn parse_format(text: &str) -> Result<WebhookFormat, String> {
     found.ok_or_else(|| format!("must be one of {}", WebhookFormat::NAMES.join(", ")))
 }
 
+async fn warn_of_missed_users(session: &mut Session<'_>, version: &VersionOptions, channel: &Channel) -> Result<(), Failure> {
+    if channel.mail.as_ref().is_none_or(|mail| mail.roles.is_empty()) {
+        return Ok(());
+    }
+    let details: ChannelDetails = session.client.get(&channel.api_path(), &version.query()).await?.json()?;
+    details.warning().map_or(Ok(()), |warning| session.console.eprintln(&format!("warning: {warning}")))
+}
+
 impl ChannelCommand {
     pub(crate) async fn run(self, session: &mut Session<'_>) -> Result<(), Failure> {
         match self {
@@ -182,6 +190,7 @@ impl ChannelCommand {
             Self::Show { channel, version } => {
                 let channel: Channel = session.find_in(&version, &channel).await?;
                 session.show_one(&channel)?;
+                warn_of_missed_users(session, &version, &channel).await?;
                 weekly_report::warn_if_failing(session, &version, &channel).await?;
                 session.show_version(&version)
             }

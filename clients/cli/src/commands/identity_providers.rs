@@ -5,17 +5,21 @@ use std::path::PathBuf;
 use bursar_net::shell::quoted;
 use bursar_wire::{
     Secret, durations,
-    identity_providers::{IdentityProvider, IdentityProviderValues},
-    single_sign_on::ProviderTest,
+    identity_providers::{AllProviderValues, ClientAuthentication, IdentityProvider, IdentityProviderDetails},
+    single_sign_on::{ProviderChecks, ProviderTest},
 };
-use clap::{Args, Subcommand};
+use clap::{
+    Args, Subcommand,
+    builder::{PossibleValuesParser, TypedValueParser},
+};
+use serde::Serialize;
 
 use super::{channels::read_certificates, grants, on_or_off, parse_span, stamped, switch_parser};
 use crate::{
     config::read_secret,
     failure::{Exit, Failure, Next},
     fields::{Fields, list_help},
-    login::single_sign_on::authorize,
+    login::single_sign_on::{Flow, authorize, default_redirect_uri},
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, EditOptions, ListOptions, VersionOptions},
     output::{self, or_dash},
@@ -32,7 +36,7 @@ const EXAMPLES: &str = "Examples:\n  \
 #[derive(Subcommand, Clone, Debug)]
 pub enum IdentityProviderCommand {
     /// List all identity providers
-    #[command(after_help = list_help(IdentityProvider::FIELDS))]
+    #[command(after_help = list_help(IdentityProviderDetails::FIELDS))]
     List(ListOptions),
     /// Show an identity provider with the roles of its groups
     Show {
@@ -80,10 +84,13 @@ pub enum IdentityProviderCommand {
         #[command(flatten)]
         options: EditOptions,
     },
-    /// Sign in as a test, and show the claims that arrive and the grants that would follow
+    /// Sign in as a test, try a refresh, and show the claims that arrive and the grants that would follow
     Test {
         /// ID or name of the identity provider
         identity_provider: String,
+        /// Use a browser on this machine instead of the device flow; it returns to this port on localhost [default: 4290]
+        #[arg(long, value_name = "PORT", require_equals = true)]
+        browser: Option<Option<u16>>,
     },
     /// Remove an identity provider with its users and their tokens
     Remove {
@@ -108,6 +115,9 @@ pub struct ProviderOptions {
     /// Use a public client, which has no secret
     #[arg(long, conflicts_with = "client_secret_file")]
     no_client_secret: bool,
+    /// Place of the client's secret: basic for a header, post for the form [default: auto]
+    #[arg(long, value_name = "METHOD", value_parser = authentication_parser())]
+    client_authentication: Option<ClientAuthentication>,
     /// Client ID for `bursar login --sso`, if the provider requires another client for it; an empty text removes it
     #[arg(long, value_name = "ID")]
     device_client_id: Option<String>,
@@ -126,6 +136,9 @@ pub struct ProviderOptions {
     /// Claim with the groups, or a path such as realm_access.roles [default: groups]
     #[arg(long, value_name = "CLAIM")]
     groups_claim: Option<String>,
+    /// Whether users get an e-mail address that the provider marks as unverified [default: off]
+    #[arg(long, value_name = "on|off", value_parser = switch_parser())]
+    trust_unverified_email: Option<bool>,
     /// Time within which a change at the provider takes effect, from 10s to 1d [default: 15m]
     #[arg(long, value_name = "SPAN", value_parser = parse_span)]
     confirmation: Option<u32>,
@@ -146,6 +159,21 @@ pub struct ProviderOptions {
     enabled: Option<bool>,
 }
 
+fn authentication_parser() -> impl TypedValueParser<Value = ClientAuthentication> {
+    let named = |name: String| ClientAuthentication::ALL.into_iter().find(|method| method.as_str() == name).unwrap_or_default();
+    PossibleValuesParser::new(ClientAuthentication::ALL.map(ClientAuthentication::as_str)).map(named)
+}
+
+/// The JSON output of a test.
+#[derive(Serialize)]
+struct TestReport {
+    #[serde(flatten)]
+    test: ProviderTest,
+    /// `None` from a node of an older release.
+    #[serde(flatten)]
+    checks: Option<ProviderChecks>,
+}
+
 fn parse_parameter(text: &str) -> Result<(String, String), &'static str> {
     match text.split_once('=') {
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
@@ -157,16 +185,23 @@ fn parse_parameter(text: &str) -> Result<(String, String), &'static str> {
 impl IdentityProviderCommand {
     pub(crate) async fn run(self, session: &mut Session<'_>) -> Result<(), Failure> {
         match self {
-            Self::List(options) => session.show_list::<IdentityProvider>(&options).await.map(drop),
+            Self::List(options) => session.show_list::<IdentityProviderDetails>(&options).await.map(drop),
             Self::Show { identity_provider, version } => {
-                session.show_found::<IdentityProvider>(&version, &identity_provider).await
+                let provider: IdentityProviderDetails = session.find_in(&version, &identity_provider).await?;
+                session.show_one(&provider)?;
+                if let Some(warning) = provider.warning() {
+                    session.console.eprintln(&format!("warning: {warning}"))?;
+                }
+                session.show_version(&version)
             }
             Self::Add { name, values, options } => {
                 if values.issuer.is_none() || values.client_id.is_none() {
                     return Err(Failure::usage("An identity provider needs --issuer and --client-id.", Next::Help));
                 }
                 let map = format!("bursar identity-provider map {} GROUP --grant ROLE", quoted(&name));
-                session.create::<IdentityProvider>(IdentityProvider::PATH, &values.request(Some(name))?, &options).await?;
+                session
+                    .create::<IdentityProviderDetails>(IdentityProviderDetails::PATH, &values.request(Some(name))?, &options)
+                    .await?;
                 if options.dry_run {
                     return Ok(());
                 }
@@ -175,10 +210,11 @@ impl IdentityProviderCommand {
                     .eprintln(&format!("register the redirect URI at the provider, then give a group a role with `{map}`"))
             }
             Self::Edit { identity_provider, name, values, options } => {
-                session.edit::<IdentityProvider>(&identity_provider, &values.request(name)?, &options).await
+                session.edit::<IdentityProviderDetails>(&identity_provider, &values.request(name)?, &options).await
             }
             Self::Map { identity_provider, provider_group, grants, revoke, options } => {
-                let (before, group): (IdentityProvider, _) = (session.find(&identity_provider).await?, provider_group.trim());
+                let (before, group): (IdentityProviderDetails, _) =
+                    (session.find(&identity_provider).await?, provider_group.trim());
                 let holder = grants::Holder {
                     described: format!("group “{group}”"),
                     show: format!("bursar identity-provider show {}", before.id),
@@ -186,22 +222,12 @@ impl IdentityProviderCommand {
                 };
                 let grants = grants::changed(session, &holder, &revoke, &grants).await?;
                 // The request replaces all grants of the group, so it must not undo a concurrent change.
-                let request = IdentityProviderValues { groups: Some([(group.to_owned(), grants)].into()), ..Default::default() };
+                let request = AllProviderValues { groups: Some([(group.to_owned(), grants)].into()), ..Default::default() };
                 session.edit_computed(&before, &request, &before.etag, options).await
             }
-            Self::Test { identity_provider } => {
-                let provider: IdentityProvider = session.find(&identity_provider).await?;
-                let show = format!("bursar identity-provider show {}", provider.id);
-                let result = authorize(&session.client, "identity-providers/test", provider.id, session.console).await?;
-                let test =
-                    result.test.ok_or_else(|| Failure::new(Exit::Failed, "The response contains no test.", show.clone()))?;
-                session.show(&test, || display_test(&test, &provider))?;
-                test.refusal.map_or(Ok(()), |refusal| {
-                    Err(Failure::new(Exit::Failed, format!("A sign-in would be refused: {refusal}."), show))
-                })
-            }
+            Self::Test { identity_provider, browser } => test(session, &identity_provider, Flow::of(browser)).await,
             Self::Remove { identity_provider, options } => {
-                let provider: IdentityProvider = session.find(&identity_provider).await?;
+                let provider: IdentityProviderDetails = session.find(&identity_provider).await?;
                 let what = format!("Remove {} with its users and their tokens", provider.described());
                 let question = Confirmation::new(what, format!("bursar identity-provider remove {}", provider.id));
                 session.remove_found(&provider, question, &options).await
@@ -210,11 +236,31 @@ impl IdentityProviderCommand {
     }
 }
 
+async fn test(session: &mut Session<'_>, reference: &str, flow: Flow) -> Result<(), Failure> {
+    let provider: IdentityProviderDetails = session.find(reference).await?;
+    let failed = |message: String| Failure::new(Exit::Failed, message, format!("bursar identity-provider show {}", provider.id));
+    let details = authorize(&session.client, "identity-providers/test", provider.id, flow, session.console).await?;
+    let test = details.result.test.ok_or_else(|| failed("The response contains no test.".to_owned()))?;
+    let report = TestReport { test, checks: details.checks };
+    session.show(&report, || display_test(&report, &provider))?;
+    let checks = report.checks.unwrap_or_default();
+    if let Some(warning) = checks.email_warning {
+        session.console.eprintln(&format!("warning: {warning}"))?;
+    }
+    if let Some(refusal) = report.test.refusal {
+        return Err(failed(format!("A sign-in would be refused: {refusal}.")));
+    }
+    match checks.confirmation_failure {
+        Some(failure) => Err(failed(format!("A user would not keep the roles after a sign-in: {failure}."))),
+        None => Ok(()),
+    }
+}
+
 impl ProviderOptions {
-    fn request(self, name: Option<String>) -> Result<IdentityProviderValues, Failure> {
+    fn request(self, name: Option<String>) -> Result<AllProviderValues, Failure> {
         let secret = |file: Option<PathBuf>| file.as_deref().map(read_secret).transpose();
         let has_parameters = !self.parameters.is_empty();
-        Ok(IdentityProviderValues {
+        Ok(AllProviderValues {
             name,
             issuer: self.issuer,
             client_id: self.client_id,
@@ -235,11 +281,14 @@ impl ProviderOptions {
                 .or(self.no_server_ca.then(String::new)),
             proxy: self.proxy.map(Secret::new).or(secret(self.proxy_file)?),
             enabled: self.enabled,
+            client_authentication: self.client_authentication,
+            trusts_unverified_email: self.trust_unverified_email,
         })
     }
 }
 
-fn display_test(test: &ProviderTest, provider: &IdentityProvider) -> String {
+fn display_test(report: &TestReport, provider: &IdentityProvider) -> String {
+    let test = &report.test;
     let refresh_token = match test.has_refresh_token {
         true => "yes".to_owned(),
         false => format!(
@@ -247,11 +296,17 @@ fn display_test(test: &ProviderTest, provider: &IdentityProvider) -> String {
             durations::display(provider.confirmation_seconds.into())
         ),
     };
+    let confirmation = match report.checks.as_ref().filter(|_| test.has_refresh_token) {
+        None => "not tried",
+        Some(checks) if checks.confirmation_failure.is_some() => "fails",
+        Some(_) => "works",
+    };
     let details = output::details([
         ("user", format!("{} ({})", test.user_name, if test.is_new_user { "new" } else { "exists" })),
         ("groups", or_dash((!test.groups.is_empty()).then(|| test.groups.join(", ")))),
         ("grants", grants::display_all(&test.grants)),
         ("refresh token", refresh_token),
+        ("confirmation", confirmation.to_owned()),
     ]);
     let claims = test.claims.iter().map(|(name, value)| vec![name.clone(), value.to_string()]);
     format!("{details}\n\n{}", output::table(&["claim", "value"], claims))
@@ -265,7 +320,7 @@ const fn state(provider: &IdentityProvider) -> &'static str {
     }
 }
 
-impl ApiObject for IdentityProvider {
+impl ApiObject for IdentityProviderDetails {
     const NOUN: &'static str = "identity provider";
     const KIND: &'static str = "identity_provider";
     const PATH: &'static str = "identity-providers";
@@ -276,11 +331,11 @@ impl ApiObject for IdentityProvider {
     const FIELDS: &'static [Fields] = &[Fields::ID, Fields::NAME, Fields::switch(&["enabled"])];
 
     fn id(&self) -> u64 {
-        self.id
+        self.provider.id
     }
 
     fn name(&self) -> &str {
-        &self.name
+        &self.provider.name
     }
 
     fn etag(&self) -> Option<&str> {
@@ -298,11 +353,17 @@ impl ApiObject for IdentityProvider {
             ("issuer", self.issuer.clone()),
             ("client ID", self.client_id.clone()),
             ("client secret", if self.has_client_secret { "set" } else { "none" }.to_owned()),
+            ("client authentication", self.client_authentication.as_str().to_owned()),
         ];
         details.extend(self.device_client_id.clone().map(|id| ("device client ID", id)));
-        details.extend([("redirect URI", format!("https://HOST:PORT{}", self.redirect_path)), ("scope", self.scope.clone())]);
+        details.extend([
+            ("redirect URI", format!("https://HOST:PORT{}", self.redirect_path)),
+            ("for --browser", default_redirect_uri(self.id)),
+            ("scope", self.scope.clone()),
+        ]);
         details.extend(self.parameters.iter().map(|(name, value)| ("parameter", format!("{name}={value}"))));
         details.extend([("name claim", self.name_claim.clone()), ("groups claim", self.groups_claim.clone())]);
+        details.push(("trust unverified email", on_or_off(self.trusts_unverified_email).to_owned()));
         details
             .extend(self.groups.iter().map(|(group, granted)| ("group", format!("{group}: {}", grants::display_all(granted)))));
         details.extend(self.proxy.clone().map(|origin| ("proxy", origin)));

@@ -39,7 +39,7 @@ use bursar_wire::{
     device_groups::DeviceGroup,
     device_protection::DeviceDetails,
     drains::Drain,
-    identity_providers::IdentityProvider,
+    identity_providers::IdentityProviderDetails,
     moves::Move,
     notifications::Notification,
     numbers::parse_whole_number,
@@ -160,7 +160,7 @@ command_groups! {
     /// Manage roles, the sets of permissions that users and tokens are granted
     Role(roles::RoleCommand) for [Role],
     /// Manage identity providers for single sign-on, and the roles of their groups
-    IdentityProvider(identity_providers::IdentityProviderCommand) for [IdentityProvider],
+    IdentityProvider(identity_providers::IdentityProviderCommand) for [IdentityProviderDetails],
     /// Manage releases: versions that can be installed
     Release(releases::ReleaseCommand) for [Release],
     /// Manage release keys, which verify the signatures of releases

@@ -340,7 +340,7 @@ next: bursar login --user ada --context here
 #[tokio::test]
 async fn refused_login_is_not_repeated() {
     let delayed = || problem(429, "sign_in_delayed").with_retry_after(8);
-    let wait = "hint: Wait 8 seconds after the failed attempts, then try again.\nnext: bursar login --help\n";
+    let wait = "hint: Wait 8 seconds, then try again.\nnext: bursar login --help\n";
     let check = "hint: Check the name and the password. An administrator can set a new password with `bursar user edit NAME --password-file -`.\n";
     for (refusal, advice) in [(delayed(), wait), (problem(401, "sign_in_refused"), check)] {
         let harness = Harness::start().await.with_input("wrong password\n").expect_problem("POST /api/v1/session", refusal);
@@ -367,6 +367,21 @@ hint: Log in, or set --token-file.
 next: bursar login --user NAME
 ";
     assert_eq!((result.code, result.err.as_str()), (3, expected));
+}
+
+#[tokio::test]
+async fn logout_ends_the_session_of_a_suspended_user() {
+    for code in ["user_disabled", "not_confirmed"] {
+        let harness = expect_login(Harness::start().await.with_input("correct horse battery\n"));
+        assert_eq!(harness.run("login --user ada").await.code, 0);
+        let refused = |harness: Harness| harness.expect_problem("GET /api/v1/whoami", problem(401, code));
+        // Below feature level 7, the node refuses this too.
+        let harness = refused(harness).expect_problem("DELETE /api/v1/session", problem(401, code));
+        assert_eq!(harness.run("logout").await.code, 3);
+        let harness = refused(harness).expect("DELETE /api/v1/session", 204, Value::Null);
+        let result = harness.run("logout").await;
+        assert_eq!((result.code, result.err.as_str()), (0, "logged out: removed the token from context “default”\n"));
+    }
 }
 
 #[tokio::test]

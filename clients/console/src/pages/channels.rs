@@ -5,7 +5,7 @@ pub(super) mod fields;
 
 use bursar_domain::Permission;
 use bursar_wire::{
-    channels::{Channel, ChannelFailure, MailChannel, MailSecurity, WebhookFormat},
+    channels::{Channel, ChannelDetails, ChannelFailure, MailChannel, MailSecurity, WebhookFormat},
     report::WeeklyReport,
 };
 
@@ -69,14 +69,21 @@ pub(super) async fn section(context: &Context) -> Result<Section> {
 }
 
 async fn show(context: &Context) -> Result<Page> {
-    let channel = read(context).await?;
+    let details: ChannelDetails = context.read(format!("channels/{}", context.id()?)).await?;
+    let warning = details.warning();
+    let channel = details.channel;
     let id = channel.id;
     Ok(Page::new(&channel.name)
         .state(status(&channel))
         .button(TEST.on(id))
         .button(EDIT.on(id))
         .button(REMOVE.on(id))
-        .section(Section::untitled("channel").notice(Tone::Bad, channel.failure.as_ref().map(failure)).facts(facts(&channel)))
+        .section(
+            Section::untitled("channel")
+                .notice(Tone::Bad, channel.failure.as_ref().map(failure))
+                .notice(Tone::Warning, warning)
+                .facts(facts(&channel)),
+        )
         .optional_section(weekly_report(context, &channel).await?)
         .optional_section(outbox::section(context, &format!("channel={id}")).await?))
 }

@@ -3,7 +3,11 @@
 mod dialogs;
 
 use bursar_domain::Permission;
-use bursar_wire::{durations, identity_providers::IdentityProvider, session::SignInPolicy};
+use bursar_wire::{
+    durations,
+    identity_providers::{ClientAuthentication, IdentityProvider, IdentityProviderDetails},
+    session::SignInPolicy,
+};
 
 use self::dialogs::{ADD, EDIT, MAP, REMOVE, SET_POLICY, UNMAP};
 use super::grants::{self, GrantRef};
@@ -37,11 +41,11 @@ pub(super) const AREA: Area = Area {
 };
 
 async fn list(context: &Context) -> Result<Page> {
-    let (providers, controls) = context.list::<IdentityProvider>(List::of("identity-providers").sorted_by("name")).await?;
+    let (providers, controls) = context.list::<IdentityProviderDetails>(List::of("identity-providers").sorted_by("name")).await?;
     let table = Table::of(&providers, |provider| provider.id)
         .column("Name", |provider| Cell::object("identity_provider", provider.id, &provider.name))
         .sorts("name")
-        .column("State", state)
+        .column("State", |provider| state(provider))
         .column("Issuer", |provider| Cell::code(&provider.issuer))
         .minor()
         .controls(controls)
@@ -57,28 +61,29 @@ async fn list(context: &Context) -> Result<Page> {
 async fn show(context: &Context) -> Result<Page> {
     let provider = read(context).await?;
     let id = provider.id;
-    let test =
-        Section::new("test", "Test").text("Shows the claims that arrive and the roles that would follow, and changes nothing.");
+    let test = Section::new("test", "Test")
+        .text("Shows the claims that arrive and the roles that would follow, tries a refresh, and changes nothing.");
     Ok(Page::new(&provider.name)
         .state(state(&provider))
         .button(EDIT.on(id))
         .button(REMOVE.on(id))
-        .section(Section::untitled("identity-provider").facts(facts(&provider)))
+        .section(Section::untitled("identity-provider").notice(Tone::Warning, provider.warning()).facts(facts(&provider)))
         .section(groups(context, &provider))
         .optional_section((context.can(Permission::UserEdit) && !context.is_read_only()).then(|| test.markup(test_button(id)))))
 }
 
-async fn read(context: &Context) -> Result<IdentityProvider> {
+async fn read(context: &Context) -> Result<IdentityProviderDetails> {
     context.read(format!("identity-providers/{}", context.id()?)).await
 }
 
-fn facts(provider: &IdentityProvider) -> Facts {
+fn facts(provider: &IdentityProviderDetails) -> Facts {
     Facts::new()
         .id(provider.id)
         .fact("Failure", provider.failure.as_deref().map(with_capital))
         .fact("Issuer", Cell::code(&provider.issuer))
         .fact("Client ID", Cell::code(&provider.client_id))
         .fact("Client secret", if provider.has_client_secret { "Set" } else { "None" })
+        .fact("Client authentication", authentication_name(provider.client_authentication))
         .fact("Device client ID", provider.device_client_id.as_ref().map(Cell::code))
         .fact(
             "Redirect URI",
@@ -88,10 +93,19 @@ fn facts(provider: &IdentityProvider) -> Facts {
         .fact("Parameters", Cell::lines(parameters(provider).map(Cell::code)))
         .fact("Name claim", Cell::code(&provider.name_claim))
         .fact("Groups claim", Cell::code(&provider.groups_claim))
+        .fact("Unverified e-mail addresses", if provider.trusts_unverified_email { "Trusted" } else { "Ignored" })
         .fact("Confirmation time", durations::display(provider.confirmation_seconds.into()))
         .fact("Proxy", provider.proxy.as_ref().map(Cell::code))
         .fact("Certificate authority", provider.ca_certificate.as_ref().map(|_| "Its own, and those of the system"))
         .fact("Created", &provider.created)
+}
+
+const fn authentication_name(method: ClientAuthentication) -> &'static str {
+    match method {
+        ClientAuthentication::Auto => "Automatic",
+        ClientAuthentication::Basic => "Secret in a header (client_secret_basic)",
+        ClientAuthentication::Post => "Secret in the form (client_secret_post)",
+    }
 }
 
 fn parameters(provider: &IdentityProvider) -> impl Iterator<Item = String> {

@@ -1,12 +1,12 @@
-//! The form that sets up a second factor. It is a sign-in, so it also works for a user who cannot sign in without one.
+//! The forms for a second factor. Setting one up is a sign-in, so it also works for a user who cannot sign in without one.
 
-use bursar_net::TotpKey;
+use bursar_net::{Entropy, TotpKey};
 use bursar_wire::Secret;
 use hyper::StatusCode;
 use maud::{Markup, html};
 use qrcodegen::{QrCode, QrCodeEcc};
 
-use super::{PATH, code_field, credential_fields, next_page};
+use super::{KeptPassword, PATH, code_field, credential_fields, next_page};
 use crate::{
     response::{self, Response},
     url::Url,
@@ -20,8 +20,21 @@ const ACCOUNT_CHARACTERS_MAX: usize = 40;
 /// The light modules around a QR code, which scanners need.
 const QUIET_ZONE: i32 = 4;
 
-/// `may_replace` adds the field for a code of the present second factor.
-pub(crate) fn form(url: &Url, user: &str, key: &TotpKey, may_replace: bool, notice: Option<Markup>) -> Response {
+/// The page that the account menu opens.
+pub(crate) fn set_up(url: &Url, entropy: &dyn Entropy) -> Response {
+    let user = url.query.get("user").unwrap_or_default();
+    form(url, user, None, &TotpKey::generate(entropy), url.query.get("replace").is_some(), None)
+}
+
+/// `replaces` adds the field for a code of the present second factor.
+pub(super) fn form(
+    url: &Url,
+    user: &str,
+    password: Option<&KeptPassword>,
+    key: &TotpKey,
+    replaces: bool,
+    notice: Option<Markup>,
+) -> Response {
     let content = html! {
         h1 { "Set up a second factor" }
         @if let Some(notice) = notice { (notice) }
@@ -30,17 +43,33 @@ pub(crate) fn form(url: &Url, user: &str, key: &TotpKey, may_replace: bool, noti
         (view::copyable("key", &key.expose()))
         form method="post" action=(Url::new(PATH).with_optional("next", url.query.get("next")).href()) {
             input type="hidden" name="new_key" value=(key.expose());
-            (credential_fields(user))
+            @if let Some(password) = password { (password.fields(user)) } @else { (credential_fields(user)) }
             div.field {
                 label for="new-code" { "Code that the app shows" }
                 input #new-code name="new_code" required inputmode="numeric" autocomplete="off";
             }
-            @if may_replace { (code_field("Code of your former second factor", "Only if you have one. A recovery code works too.")) }
+            @if replaces { (code_field("Code of your former second factor", "A recovery code works too.", false)) }
             button.primary { "Set up and sign in" }
         }
         p { a href=(next_page(url).href()) { "Cancel" } }
     };
     response::html(StatusCode::OK, frame::standalone("Set up a second factor", &content))
+}
+
+/// The second step for a user who has a second factor.
+pub(super) fn code_form(url: &Url, user: &str, password: &KeptPassword, notice: Markup) -> Response {
+    let start = Url::new(PATH).with_optional("next", url.query.get("next")).href();
+    let content = html! {
+        h1 { "Enter your code" }
+        (notice)
+        form method="post" action=(start) {
+            (password.fields(user))
+            (code_field("Code", "From your authenticator app. A recovery code works too.", true))
+            button.primary { "Sign in" }
+        }
+        p { a href=(start) { "Cancel" } }
+    };
+    response::html(StatusCode::OK, frame::standalone("Enter your code", &content))
 }
 
 pub(super) fn recovery_codes(codes: &[Secret], next: &Url) -> Response {

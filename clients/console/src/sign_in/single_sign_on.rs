@@ -3,7 +3,7 @@
 use bursar_wire::{
     cookie,
     identity_providers::redirect_path,
-    single_sign_on::{AuthorizationResult, PendingAuthorization, ProviderTest, SignInOptions},
+    single_sign_on::{AuthorizationDetails, PendingAuthorization, ProviderChecks, ProviderTest, SignInOptions},
 };
 use hyper::{HeaderMap, Method, StatusCode, header};
 use maud::{Markup, html};
@@ -87,8 +87,9 @@ pub(crate) async fn callback(api: ApiClient, url: &Url, headers: &HeaderMap) -> 
         Ok(finished) => finished,
         Err(error) => return refused(&api, &kept, provider, error).await,
     };
-    Ok(match finished.json::<AuthorizationResult>()?.test {
-        Some(test) => test_page(provider, &test_result(&test)),
+    let AuthorizationDetails { result, checks } = finished.json()?;
+    Ok(match result.test {
+        Some(test) => test_page(provider, &test_result(&test, &checks.unwrap_or_default())),
         None => with_cookie_of(&finished, continue_at(&next_page(&kept).href())),
     })
 }
@@ -118,13 +119,17 @@ fn test_page(provider: u64, result: &Markup) -> Response {
     response::html(StatusCode::OK, frame::standalone("Test", &content))
 }
 
-fn test_result(test: &ProviderTest) -> Markup {
+fn test_result(test: &ProviderTest, checks: &ProviderChecks) -> Markup {
     let lines = |lines: Vec<String>| html! { @if lines.is_empty() { "None" } @for line in lines { div { bdi { (line) } } } };
     html! {
         @match &test.refusal {
             None => (view::notice(Tone::Good, html! { "A sign-in would succeed. Nothing was changed." })),
             Some(refusal) => (view::notice(Tone::Bad, html! { "A sign-in would be refused: " bdi { (refusal) } "." })),
         }
+        @if let Some(failure) = &checks.confirmation_failure {
+            (view::notice(Tone::Bad, html! { "A user would not keep the roles after a sign-in: " bdi { (failure) } "." }))
+        }
+        @if let Some(warning) = &checks.email_warning { (view::notice(Tone::Warning, html! { (warning) })) }
         @if !test.has_refresh_token {
             (view::notice(Tone::Warning, html! { "The provider sends no refresh token. People must sign in again after each confirmation time. Allow the scope offline_access at the provider." }))
         }

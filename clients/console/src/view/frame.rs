@@ -98,7 +98,8 @@ fn header(context: &Context) -> Markup {
             div.menu #account popover {
                 @if let Some(user) = context.caller.user.as_ref().filter(|user| user.external.is_none()) {
                     (account::CHANGE_PASSWORD.button().render(context))
-                    a.button href=(Url::new(sign_in::second_factor::SET_UP_PATH).with("user", &user.name).href()) {
+                    @let set_up = Url::new(sign_in::second_factor::SET_UP_PATH).with("user", &user.name);
+                    a.button href=(set_up.with_optional("replace", user.second_factor.map(|_| 1)).href()) {
                         @if user.second_factor.is_some() { "Replace second factor" } @else { "Set up second factor" }
                     }
                 }

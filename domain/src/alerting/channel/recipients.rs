@@ -32,14 +32,20 @@ impl Recipients {
     /// The addresses that get the alerts at a place. Users without a usable address are skipped.
     pub fn at(&self, state: &State, place: Place) -> Vec<Email> {
         let is_recipient = |user: &User| {
-            user.is_active()
-                && user.external.as_ref().is_none_or(|external| external.confirmed_until(state).is_some())
+            is_admitted(state, user)
                 && user.grants.iter().any(|grant| self.roles.contains(&grant.role) && grant.scope.covers(place))
                 && access::check(state, &user.grants, Permission::AlertRead, place).any(|checked| checked.allows())
                 && is_mailbox(user.email.as_str())
         };
         let users = state.users().iter().filter(|user| is_recipient(user)).map(|user| &user.email);
         distinct(self.addresses.iter().chain(users))
+    }
+
+    /// Whether a user has one of the roles, but gets no mails for lack of a usable address.
+    #[doc(hidden)]
+    pub fn cannot_reach(&self, state: &State, user: &User) -> bool {
+        let has_role = user.grants.iter().any(|grant| self.roles.contains(&grant.role));
+        has_role && is_admitted(state, user) && !is_mailbox(user.email.as_str())
     }
 
     pub(super) fn changed(mut self, state: &State, change: &Change) -> Result<Self, Rejection> {
@@ -67,6 +73,10 @@ impl Recipients {
         }
         Ok(self)
     }
+}
+
+fn is_admitted(state: &State, user: &User) -> bool {
+    user.is_active() && user.external.as_ref().is_none_or(|external| external.confirmed_until(state).is_some())
 }
 
 fn distinct<'a>(addresses: impl Iterator<Item = &'a Email>) -> Vec<Email> {

@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
+    ops::Not,
 };
 
 use serde::{Deserialize, Serialize};
@@ -12,6 +13,7 @@ use crate::{
     access::{Grant, check_rights, checked_grants, listed},
     actor::Actor,
     channel::{self, SealedSecret, SealedUrl, Url},
+    level::Level,
     rejection::{FieldFault, Rejection, check_count, check_range},
     state::State,
     text::{Name, escape_control},
@@ -52,6 +54,32 @@ pub struct Configuration {
     pub proxy: Option<SealedUrl>,
     /// The users of a disabled provider can neither sign in nor use their tokens.
     pub enabled: bool,
+    /// From feature level 7 on, like `trusts_unverified_email`.
+    #[serde(default, skip_serializing_if = "ClientAuthentication::is_auto")]
+    pub client_authentication: ClientAuthentication,
+    /// Whether users get an e-mail address that the provider marks as unverified. Such an address never counts as a group.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub trusts_unverified_email: bool,
+}
+
+/// How a client sends its secret to the provider.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ClientAuthentication {
+    /// In the header, unless the discovery document excludes that.
+    #[default]
+    Auto,
+    /// In the `Authorization` header.
+    Basic,
+    /// In the form.
+    Post,
+}
+
+impl ClientAuthentication {
+    pub const fn is_auto(&self) -> bool {
+        matches!(self, Self::Auto)
+    }
 }
 
 /// Bursar's registration at the provider.
@@ -83,6 +111,16 @@ pub struct Change {
     pub ca_certificate: Option<String>,
     pub proxy: Option<SealedUrl>,
     pub enabled: Option<bool>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_authentication: Option<ClientAuthentication>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trusts_unverified_email: Option<bool>,
+}
+
+impl Change {
+    pub(super) const fn level(&self) -> Level {
+        if self.client_authentication.is_some() || self.trusts_unverified_email.is_some() { Level::SEVENTH } else { Level::SIXTH }
+    }
 }
 
 impl Configuration {
@@ -163,6 +201,8 @@ impl Configuration {
             ca_certificate,
             proxy: proxy.cloned(),
             enabled: change.enabled.unwrap_or(old.is_none_or(|old| old.enabled)),
+            client_authentication: change.client_authentication.or(old.map(|old| old.client_authentication)).unwrap_or_default(),
+            trusts_unverified_email: change.trusts_unverified_email.unwrap_or(old.is_some_and(|old| old.trusts_unverified_email)),
         })
     }
 }

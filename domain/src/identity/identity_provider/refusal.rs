@@ -40,6 +40,8 @@ pub enum Cause {
     NoGroup,
     ProviderDisabled,
     UserDisabled,
+    /// The groups of the person add up to more grants than a user can have. From feature level 7 on.
+    TooManyGrants,
 }
 
 impl Cause {
@@ -80,6 +82,7 @@ impl Cause {
             Self::NoGroup => "Ask an administrator to add you to a group, or to map one with `bursar identity-provider map`.",
             Self::ProviderDisabled => "Sign in as a local user, or ask an administrator to enable the identity provider.",
             Self::UserDisabled => "Ask an administrator to enable the user.",
+            Self::TooManyGrants => "Ask an administrator to remove you from groups, or to replace their grants by wider ones.",
         }
     }
 }
@@ -111,6 +114,7 @@ impl fmt::Display for Cause {
             Self::NoGroup => "the person is in no group that has a role",
             Self::ProviderDisabled => "the identity provider is disabled",
             Self::UserDisabled => "the user is disabled",
+            Self::TooManyGrants => "the groups of the person have too many grants",
         })
     }
 }

@@ -6,13 +6,14 @@ use serde::{Deserialize, Serialize};
 
 use super::{Cause, Configuration, Event, IdentityProvider, Refusal, existing, users_of};
 use crate::{
-    access::Grant,
+    access::{GRANTS_MAX, Grant},
     channel::SealedSecret,
     decision::{Outcome, Reply},
     draft::Draft,
     hash::Hash,
+    level::Level,
     nouns::{IdentityProviderId, UserId},
-    rejection::Rejection,
+    rejection::{FieldFault, Rejection},
     state::{Stamp, State},
     text::{Email, NAME_CHARACTERS_MAX, Name},
     time::Timestamp,
@@ -107,10 +108,36 @@ pub fn preview(state: &State, provider: &IdentityProvider, claims: &Claims) -> P
         Some(Cause::ProviderDisabled.into())
     } else if user.is_some_and(|user| !user.enabled) {
         Some(Cause::UserDisabled.because(&name))
+    } else if exceeds_limit(state, user, &grants) {
+        Some(too_many_grants(&name, &grants))
     } else {
         grants.is_empty().then(|| no_group(configuration, claims, &name))
     };
     Preview { user: user.map(|user| user.id), name, grants, refusal }
+}
+
+/// A user who got more grants at an earlier feature level can keep that number.
+fn exceeds_limit(state: &State, user: Option<&User>, grants: &[Grant]) -> bool {
+    let current = user.map_or(0, |user| user.grants.len());
+    state.level() >= Level::SEVENTH && grants.len() > current.max(GRANTS_MAX as usize)
+}
+
+fn too_many_grants(name: &Name, grants: &[Grant]) -> Refusal {
+    Cause::TooManyGrants.because(format!("{name} would have {}, and the limit is {GRANTS_MAX}", grants.len()))
+}
+
+/// Checks the grants that new settings would give to the users of a provider.
+pub(super) fn check_grants_of_users(
+    state: &State,
+    provider: IdentityProviderId,
+    configuration: &Configuration,
+) -> Result<(), Rejection> {
+    for (user, external) in users_of(state, provider) {
+        if exceeds_limit(state, Some(user), &configuration.grants_of(&external.groups)) {
+            return Err(Rejection::InvalidField { field: "groups".into(), fault: FieldFault::TooManyGrants { user: user.id } });
+        }
+    }
+    Ok(())
 }
 
 fn no_group(configuration: &Configuration, claims: &Claims, name: &Name) -> Refusal {
@@ -170,7 +197,17 @@ pub(super) fn confirm(
         return Ok(Reply::unchanged(user));
     };
     match response {
-        Ok(claims) if claims.subject == current.subject => record(draft, user, current.provider, claims)?,
+        Ok(claims) if claims.subject == current.subject => {
+            let state = draft.state();
+            let row = user::existing(state, user)?;
+            let grants = existing(state, current.provider)?.configuration.grants_of(&claims.groups);
+            if exceeds_limit(state, Some(row), &grants) {
+                let refusal = too_many_grants(&row.name, &grants);
+                draft.emit(user::Event::ConfirmationRefused { user, refusal }.into());
+            } else {
+                record(draft, user, current.provider, claims)?;
+            }
+        }
         Ok(_) => draft.emit(user::Event::ConfirmationRefused { user, refusal: Cause::WrongSubject.into() }.into()),
         Err(refusal) => draft.emit(user::Event::ConfirmationRefused { user, refusal: refusal.clone() }.into()),
     }

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::{Blocker, FieldFault, RejectedStorePoint, Rejection};
+use crate::access::GRANTS_MAX;
 use crate::nouns::ObjectRef;
 use crate::wording::{self, Numbered};
 
@@ -210,6 +211,7 @@ impl fmt::Display for FieldFault {
             }
             Self::SetByProvider => f.write_str("cannot be set for a user of an identity provider"),
             Self::IdentifiesUsers => f.write_str("cannot change while the provider has users, because it identifies them"),
+            Self::TooManyGrants { user } => write!(f, "would give {user} more than {GRANTS_MAX} grants"),
             Self::UsedBy { object } => write!(f, "is in use by {object}"),
             Self::Reserved { name } => write!(f, "must not contain “{name}”, which Bursar sets itself"),
             Self::NotHttps => f.write_str("must be an https URL, because a secret is sent to it"),

@@ -14,6 +14,9 @@ impl Rejection {
                 "Change the person at the identity provider, or the roles of a group with `bursar identity-provider map`."
             }
             Self::InvalidField { fault: FieldFault::IdentifiesUsers, .. } => "Add another identity provider for the new issuer.",
+            Self::InvalidField { fault: FieldFault::TooManyGrants { .. }, .. } => {
+                "Replace grants of the user's groups by wider ones, for a site or for the whole fleet."
+            }
             Self::InvalidField { .. } => "Correct the field and send the request again.",
             Self::NameTaken { holder: ObjectRef::Release(_), .. } => {
                 "Use that release. If it was withdrawn, add one with a newer version."

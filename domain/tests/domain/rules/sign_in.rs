@@ -6,7 +6,7 @@ use bursar_domain::{
     alert::Kind,
     channel::SealedSecret,
     cluster,
-    identity_provider::{self, Authorization, Cause, Change, Claims, Refusal},
+    identity_provider::{self, Authorization, Cause, Change, Claims, ClientAuthentication, Refusal},
     permission::PermissionSet,
     plan::confirmations::due,
     role::{self, SYSTEM_ADMINISTRATOR},
@@ -150,7 +150,57 @@ fn with_user_manager(given: Given) -> Given {
     given.and([created.into(), token_of(9, None, Some(vec![Grant { role, scope: Scope::Fleet }]))])
 }
 
+/// One grant at each of these sites.
+fn at_sites(sites: std::ops::Range<u64>) -> Vec<Grant> {
+    sites.map(|site| Grant { scope: Scope::Site(SiteId(site)), ..IN_DUBLIN }).collect()
+}
+
+/// The groups `east` and `west` have 100 grants together, and `admins` has another one.
+fn with_large_groups() -> Given {
+    let given = with_provider(at_sixth_level().and((2..=100).map(|site| site_created(site, &format!("site {site}")))));
+    let groups = [("east".into(), at_sites(1..51)), ("west".into(), at_sites(51..101))].into();
+    let given = given.submit(ADMINISTRATOR, edit(Change { groups, ..Change::default() }));
+    given.then_kinds(&["identity_provider.edited"]).returns(Effect::Changed, PROVIDER)
+}
+
 rules! {
+    fn groups_add_up_to_no_more_than_the_grants_of_a_user() {
+        let all = ["east", "west", "admins"];
+        let refusal = Cause::TooManyGrants.because("ann would have 101, and the limit is 100");
+        let given = with_large_groups().at_level(Level::SEVENTH).submit(NODE, sign_in(1, &all));
+        let given = given.refused("single_sign_on_refused").because(refused_as(refusal.clone()));
+        let given = given.submit(NODE, sign_in(2, &["east", "west"])).then_kinds(FIRST_SIGN_IN).returns(Effect::Created, TokenId(2));
+
+        let wider = edit(Change { groups: [("east".into(), [at_sites(1..51), vec![EVERYTHING]].concat())].into(), ..Change::default() });
+        let given = given.submit(ADMINISTRATOR, wider).refused("invalid_field").for_field("groups", FieldFault::TooManyGrants { user: ANN });
+        given.submit(NODE, confirm(Ok(claims(&all, START)))).then([user::Event::ConfirmationRefused { user: ANN, refusal }.into()]);
+    }
+
+    fn user_keeps_the_grants_from_an_earlier_level() {
+        let all = ["east", "west", "admins"];
+        let given = with_large_groups().submit(NODE, sign_in(1, &all)).then_kinds(FIRST_SIGN_IN).returns(Effect::Created, TokenId(2));
+        let given = given.at_level(Level::SEVENTH).submit(NODE, confirm(Ok(claims(&all, START)))).then_kinds(&["user.confirmed"]);
+        assert_eq!(grants_of_ann(given.returns(Effect::Changed, ANN)).len(), 101);
+    }
+
+    fn newer_settings_need_the_seventh_level() {
+        for change in [
+            Change { client_authentication: Some(ClientAuthentication::Post), ..Change::default() },
+            Change { trusts_unverified_email: Some(true), ..Change::default() },
+        ] {
+            with_provider(at_sixth_level()).submit(ADMINISTRATOR, edit(change.clone())).refused("level_required");
+            let given = with_provider(at_sixth_level()).at_level(Level::SEVENTH);
+            given.submit(ADMINISTRATOR, edit(change)).then_kinds(&["identity_provider.edited"]);
+        }
+    }
+
+    fn node_ends_sessions_but_revokes_no_other_token() {
+        let revoke = |token| token::Command::Revoke { token: TokenId(token) };
+        ann_signed_in().submit(NODE, revoke(2)).refused("not_permitted");
+        ann_signed_in().at_level(Level::SEVENTH).submit(NODE, revoke(1)).refused("not_permitted");
+        ann_signed_in().at_level(Level::SEVENTH).submit(NODE, revoke(2)).then_kinds(&["token.revoked"]);
+    }
+
     fn first_sign_in_creates_a_user_with_the_roles_of_its_groups() {
         assert_eq!(grants_of_ann(ann_signed_in()), [EVERYTHING, IN_DUBLIN]);
     }

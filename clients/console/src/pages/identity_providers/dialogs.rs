@@ -1,14 +1,19 @@
 //! The dialogs for identity providers, their groups, and the policy for local users.
 
 use bursar_domain::Permission;
-use bursar_wire::{FieldError, access::GrantRequest, identity_providers::IdentityProvider, session::SignInPolicy};
+use bursar_wire::{
+    FieldError,
+    access::GrantRequest,
+    identity_providers::{ClientAuthentication, IdentityProvider, IdentityProviderDetails},
+    session::SignInPolicy,
+};
 use hyper::Method;
 use serde_json::{Map, Value, json};
 
-use super::{PAGE, parameters, read};
+use super::{PAGE, authentication_name, parameters, read};
 use crate::{
     context::Context,
-    dialog::{Change, Dialog, Field, plain},
+    dialog::{Change, Choice, Dialog, Field, plain},
     error::{Error, Result},
     pages::{
         channels::fields::{common, proxy, replacing},
@@ -41,7 +46,7 @@ async fn add(_: &Context) -> Result<Dialog> {
     Ok(Dialog::new("Add identity provider", Method::POST, "identity-providers", PAGE)
         .description("Register Bursar as a client at an OpenID Connect provider first. The next page shows its redirect URI.")
         .field(Field::text("/name", "Name").required().positional().help("The sign-in page shows it."))
-        .fields(fields(true))
+        .fields(fields(None))
         .adjust(split_parameters)
         .then_open("identity_provider"))
 }
@@ -54,18 +59,28 @@ async fn edit(context: &Context) -> Result<Dialog> {
     Ok(dialog("Edit", Method::PATCH, &provider)
         .description("Enter the secrets again if you change the issuer, their client ID, the proxy or the certificate authority.")
         .field(Field::text("/name", "Name").required().option("--name"))
-        .fields(fields(provider.enabled))
+        .fields(fields(Some(&provider)))
         .adjust(split_parameters)
         .edits(&values))
 }
 
-fn fields(is_enabled: bool) -> impl Iterator<Item = Field> {
+fn fields(current: Option<&IdentityProviderDetails>) -> impl Iterator<Item = Field> + use<> {
+    let methods = ClientAuthentication::ALL.map(|method| Choice::new(method.as_str(), authentication_name(method)));
     let own = [
         Field::text("/issuer", "Issuer").required().help("Its URL, exactly as the provider states it.").option("--issuer"),
         Field::text("/client_id", "Client ID").required().option("--client-id"),
         Field::password("/client_secret", "Client secret").fixed_arguments(&["--client-secret-file", "FILE"]),
         Field::text("/groups_claim", "Groups claim").placeholder("groups").option("--groups-claim"),
         Field::text("/name_claim", "Name claim").placeholder("preferred_username").advanced().option("--name-claim"),
+        Field::choice("/client_authentication", "Client authentication", methods.into())
+            .initial(current.map(|provider| provider.client_authentication).unwrap_or_default().as_str())
+            .advanced()
+            .option("--client-authentication"),
+        Field::switch("/trusts_unverified_email", "Trust unverified e-mail addresses")
+            .help("Only if people cannot change their own address at the provider.")
+            .initial(current.is_some_and(|provider| provider.trusts_unverified_email))
+            .advanced()
+            .option("--trust-unverified-email"),
         Field::text("/scope", "Scopes").placeholder("openid profile email offline_access").advanced().option("--scope"),
         replacing(Field::list("/parameters", "Parameters").help("Of the authorization request: one NAME=VALUE per line."), "--parameter").advanced(),
         Field::seconds("/confirmation_seconds", "Confirmation time")
@@ -81,7 +96,7 @@ fn fields(is_enabled: bool) -> impl Iterator<Item = Field> {
         Field::password("/device_client_secret", "Device client secret").advanced().fixed_arguments(&["--device-client-secret-file", "FILE"]),
         proxy(),
     ];
-    own.into_iter().chain(common(is_enabled))
+    own.into_iter().chain(common(current.is_none_or(|provider| provider.enabled)))
 }
 
 /// The form has lines, and the API an object.
@@ -140,7 +155,7 @@ fn replace_grants(change: &mut Change, provider: &IdentityProvider, group: &str,
 }
 
 async fn remove(context: &Context) -> Result<Dialog> {
-    Ok(dialog("Remove", Method::DELETE, &read(context).await?)
+    Ok(dialog("Remove", Method::DELETE, &read(context).await?.provider)
         .description("Its users are removed, and their tokens and sessions are revoked.")
         .destructive()
         .then_go(PAGE))
