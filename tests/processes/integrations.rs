@@ -12,7 +12,7 @@ use crate::support::{
     manual::Manual,
     receivers::WebhookReceiver,
     shell::Shell,
-    skip,
+    shim, skip,
     storage::StorageServer,
     until,
 };
@@ -127,11 +127,7 @@ async fn postfix_delivers_to_each_recipient_once() {
     assert!(postfix.log().contains("helo=<[127.0.0.1]>"), "{}", postfix.log());
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn alertmanager_behind_a_proxy_follows_an_alert() {
-    let (fleet, server, shell) = notifying_fleet().await;
-    let (folder, [address, proxy, _]) = (fleet.folder(), free_addresses(fleet.folder()));
-    self_signed(folder, "alertmanager", "");
+async fn start_alertmanager(folder: &Path, address: &str) -> Counterpart {
     write_settings(folder, "alertmanager.yml", "route: {receiver: none}\nreceivers: [{name: none}]\n");
     write_settings(
         folder,
@@ -140,8 +136,49 @@ async fn alertmanager_behind_a_proxy_follows_an_alert() {
     );
     let options =
         "--config.file=alertmanager.yml --web.config.file=web.yml --storage.path=alertmanager --cluster.listen-address=";
-    let line = format!("usr/bin/prometheus-alertmanager {options} --web.listen-address={address}");
-    let _alertmanager = Counterpart::start(folder, &line, &address).await;
+    Counterpart::start(folder, &format!("usr/bin/prometheus-alertmanager {options} --web.listen-address={address}"), address)
+        .await
+}
+
+/// The alerts about store points that fire in Alertmanager.
+fn active_alerts(shell: &Shell, address: &str) -> Vec<Value> {
+    let listed = shell.output_of(&format!("curl -ksf 'https://{address}/api/v2/alerts?filter=alertname=store_point_offline'"));
+    serde_json::from_str(&listed).expect("a list")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn alertmanager_gets_alerts_again_from_a_clock_that_is_ahead() {
+    let Some(clock) = shim::compile("clock") else { return };
+    let (mut fleet, server, shell) = notifying_fleet().await;
+    let [address, ..] = free_addresses(fleet.folder());
+    self_signed(fleet.folder(), "alertmanager", "");
+    let alertmanager = start_alertmanager(fleet.folder(), &address).await;
+    shell.output_of(&format!(
+        "bursar channel add pager --format alertmanager --webhook-url https://{address}/api/v2/alerts --server-ca-file alertmanager.crt"
+    ));
+    set_disk_present(&server, false);
+    until("the alert is delivered", async || printed(&shell, "bursar notification list").contains("delivered").then_some(()))
+        .await;
+
+    // Alertmanager forgets its alerts when it restarts. A new leader repeats them at once.
+    fleet.stop(1);
+    drop(alertmanager);
+    let _alertmanager = start_alertmanager(fleet.folder(), &address).await;
+    fleet.restart_with(1, &[("LD_PRELOAD", &clock.display().to_string()), ("CLOCK_AHEAD_S", "4")]);
+    fleet.wait_until_ready(1).await;
+    until("Alertmanager has the alert again", async || active_alerts(&shell, &address).pop()).await;
+
+    shell.output_of("bursar alert configure store_point_offline --webhook off");
+    set_disk_present(&server, true);
+    until("Alertmanager has resolved it", async || active_alerts(&shell, &address).is_empty().then_some(())).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn alertmanager_behind_a_proxy_follows_an_alert() {
+    let (fleet, server, shell) = notifying_fleet().await;
+    let (folder, [address, proxy, _]) = (fleet.folder(), free_addresses(fleet.folder()));
+    self_signed(folder, "alertmanager", "");
+    let _alertmanager = start_alertmanager(folder, &address).await;
     let port = proxy.replace("127.0.0.1:", "");
     write_settings(folder, "tinyproxy.conf", &format!("Listen 127.0.0.1\nPort {port}\nBasicAuth bursar secret\nTimeout 60\n"));
     let _tinyproxy = Counterpart::start(folder, "usr/bin/tinyproxy -d -c tinyproxy.conf", &proxy).await;
@@ -162,11 +199,7 @@ async fn alertmanager_behind_a_proxy_follows_an_alert() {
          --authorization-file header --proxy http://bursar:secret@{proxy}"
     ));
 
-    let active = || {
-        let listed =
-            shell.output_of(&format!("curl -ksf 'https://{address}/api/v2/alerts?filter=alertname=store_point_offline'"));
-        serde_json::from_str::<Vec<Value>>(&listed).expect("a list")
-    };
+    let active = || active_alerts(&shell, &address);
     set_disk_present(&server, false);
     let alert = until("Alertmanager has the alert", async || active().pop()).await;
     assert_eq!((&alert["labels"]["severity"], &alert["annotations"]["server"]), (&"critical".into(), &"store".into()));

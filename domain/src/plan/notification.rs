@@ -6,7 +6,7 @@ use crate::{
     access::Place,
     alert::{self, Alert, Condition, Kind, Severity},
     alert_settings::{self, Settings},
-    channel::{Channel, Medium},
+    channel::{Channel, Format, Medium},
     device_protection::DeviceNames,
     excerpt::Excerpt,
     level::Level,
@@ -49,6 +49,23 @@ pub fn sendable(state: &State, now: Timestamp) -> impl Iterator<Item = (&Arc<Cha
 #[doc(hidden)]
 pub fn due_reports(state: &State, now: Timestamp) -> impl Iterator<Item = &Arc<Channel>> {
     active_channels(state).filter(move |channel| channel.weekly_report.as_ref().is_some_and(|report| report.is_due(now)))
+}
+
+/// The channels whose receiver ends an alert unless it is repeated, and that have an alert to repeat.
+#[doc(hidden)]
+pub fn repeating_channels(state: &State) -> impl Iterator<Item = &Arc<Channel>> {
+    active_channels(state)
+        .filter(|channel| channel.integration.format == Format::Alertmanager)
+        .filter(|channel| channel.notified.values().any(|notified| notified.impact.is_some()))
+}
+
+/// The alerts that a channel has reported, and not yet resolved. Each has the severity that was reported.
+#[doc(hidden)]
+pub fn unresolved<'s>(state: &'s State, channel: &'s Channel) -> impl Iterator<Item = AlertSnapshot> + 's {
+    channel.notified.iter().filter_map(|(id, notified)| {
+        let alert = state.alerts().get(*id)?;
+        Some(AlertSnapshot { severity: notified.impact?.severity, ..AlertSnapshot::of(state, alert) })
+    })
 }
 
 /// The messages that [`Command::Enqueue`] adds.
@@ -137,12 +154,15 @@ fn backlog_since(state: &State, channel: &Channel, now: Timestamp) -> Timestamp 
 pub fn due_topic(state: &State, channel: &Channel, alert: &Alert, now: Timestamp) -> Option<Topic> {
     let settings = alert_settings::of(state, alert.kind);
     let is_about_channel = alert.kind == Kind::ChannelFailing && alert.subject == ObjectRef::from(channel.id);
-    if is_about_channel || !settings.notifies(channel.endpoint.medium()) {
+    let medium = channel.endpoint.medium();
+    let is_switched_off = !settings.notifies(medium);
+    // From feature level 7 on, a channel that knows of an alert still gets its resolution.
+    if is_about_channel || (is_switched_off && state.level() < Level::SEVENTH) {
         return None;
     }
     let notified = channel.notified.get(&alert.id);
     let needs_attention =
-        alert.acknowledgement.is_none() && !alert.is_muted(now) && !is_covered(state, alert, channel.endpoint.medium());
+        !is_switched_off && alert.acknowledgement.is_none() && !alert.is_muted(now) && !is_covered(state, alert, medium);
     let Some((last, impact)) = notified.and_then(|notified| Some((notified, notified.impact?))) else {
         let is_new = notified.is_none_or(|notified| notified.occurrences != alert.occurrences);
         return if needs_attention && is_new { first_topic(state, channel, alert, &settings, now) } else { None };

@@ -12,10 +12,11 @@ use bursar_domain::{
     AlertId, AuthorityNodeId, State,
     channel::{Channel, Endpoint, Format, SEALED_SECRET, SealedSecret},
     device_protection::Report,
-    notification::{Content, Notification},
+    notification::{AlertSnapshot, Content, Notification},
     text::Email,
 };
 use bursar_net::{Address, ClusterKey};
+use serde_json::Value;
 
 use self::document::Document;
 use crate::{Mail, Message, Options, Payload, Secret, SendError, Webhook};
@@ -68,9 +69,19 @@ impl Renderer<'_> {
 
     /// The regular call of a heartbeat channel.
     pub fn heartbeat(&self, key: &str) -> Result<Message, SendError> {
+        self.webhook_with(key, &json::without_data("heartbeat", self.state, key))
+    }
+
+    /// Repeats firing alerts to Alertmanager.
+    #[doc(hidden)]
+    pub fn repetition(&self, key: &str, alerts: &[AlertSnapshot]) -> Result<Message, SendError> {
+        self.webhook_with(key, &incidents::repetition(self.state, alerts))
+    }
+
+    fn webhook_with(&self, key: &str, body: &Value) -> Result<Message, SendError> {
         let mut message = self.message(key, &[], None)?;
         if let Payload::Webhook(webhook) = &mut message.payload {
-            webhook.body = json::without_data("heartbeat", self.state, key).to_string();
+            webhook.body = body.to_string();
         }
         Ok(message)
     }
@@ -154,7 +165,11 @@ impl Renderer<'_> {
 
 /// The page of an alert in the console, if the settings have a base URL.
 fn link(content: &Content, alert: AlertId) -> Option<String> {
-    content.base_url.as_ref().map(|base_url| format!("{base_url}/console/alerts/{}", alert.0))
+    content.base_url.as_ref().map(|base_url| page_of(base_url, alert))
+}
+
+fn page_of(base_url: &str, alert: AlertId) -> String {
+    format!("{base_url}/console/alerts/{}", alert.0)
 }
 
 fn cluster_id(state: &State) -> String {

@@ -1,11 +1,16 @@
-//! A task of the leader: fills the outbox, sends its messages and the weekly reports, and records each attempt.
+//! A task of the leader: fills the outbox, sends its messages and the weekly reports, and records each attempt. It also repeats
+//! the alerts that Alertmanager would otherwise end.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use bursar_domain::{
     Actor, ChannelId, Command, Duty, Level, ObjectRef, RequestId, State,
     channel::{self, Channel, WeeklyReport},
-    device_protection::{Grader, OfflineAddresses, Report},
+    device_protection::{AddressFaults, Grader, Report},
     notification::{AttemptDetails, AttemptResult},
     plan::notification as plan,
 };
@@ -19,6 +24,10 @@ use tracing::{info, warn};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const LEDGER_TIMEOUT: Duration = Duration::from_secs(10);
+/// Alertmanager waits five minutes by default, so some repetitions may fail.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(30);
+/// The number of alerts in one request of a repetition.
+const REPEATED_MAX: usize = 100;
 
 #[derive(Clone)]
 pub(crate) struct Notifier {
@@ -38,6 +47,7 @@ impl Notifier {
         // One task for each channel with work, so that a slow server delays only its own messages.
         let mut tasks: TaskSet<ChannelId> = TaskSet::new();
         let mut busy = BTreeSet::new();
+        let mut repeated_at: BTreeMap<ChannelId, Instant> = BTreeMap::new();
         loop {
             sleep(CHECK_INTERVAL).await;
             let due = plan::enqueue(&self.node.latest(), self.node.time().ledger);
@@ -51,6 +61,15 @@ impl Notifier {
             for (channel, _) in plan::sendable(&state, self.node.time().ledger) {
                 if busy.insert(channel.id) {
                     tasks.spawn(self.clone().drain(channel.id));
+                }
+            }
+            // A repetition occupies its channel, so that it cannot overtake a resolution. Messages go first, because only
+            // their failures raise an alert.
+            repeated_at.retain(|_, at| at.elapsed() < REPEAT_INTERVAL);
+            for channel in plan::repeating_channels(&state) {
+                if !repeated_at.contains_key(&channel.id) && busy.insert(channel.id) {
+                    repeated_at.insert(channel.id, Instant::now());
+                    tasks.spawn(self.clone().repeat_alerts(channel.id));
                 }
             }
             for channel in plan::due_reports(&state, self.node.time().ledger) {
@@ -92,6 +111,34 @@ impl Notifier {
         id
     }
 
+    /// Nothing is recorded or retried: the next repetition follows soon.
+    async fn repeat_alerts(self, id: ChannelId) -> ChannelId {
+        if let Some(state) = self.confirmed_state().await
+            && let Err(error) = self.send_repetition(state, id).await
+        {
+            warn!(channel = id.0, %error, "cannot repeat the firing alerts");
+        }
+        id
+    }
+
+    async fn send_repetition(&self, state: Arc<State>, id: ChannelId) -> Result<(), SendError> {
+        let Some(channel) = plan::repeating_channels(&state).find(|channel| channel.id == id) else { return Ok(()) };
+        let cluster_key = cluster_key_at(&self.cluster_key, &state);
+        let renderer = Renderer { state: &state, channel, cluster_key: &cluster_key };
+        let options = renderer.options(self.node.id())?;
+        let alerts: Vec<_> = plan::unresolved(&state, channel).collect();
+        let now = self.node.time().clock;
+        let mut messages = Vec::new();
+        for (number, part) in alerts.chunks(REPEATED_MAX).enumerate() {
+            messages.push(renderer.repetition(&format!("repetition-{}-{}-{number}", id.0, now.0), part)?);
+        }
+        drop(state);
+        for message in messages {
+            self.sender.attempt(&message, &options).await.outcome?;
+        }
+        Ok(())
+    }
+
     /// Makes one attempt to send the weekly report of a channel.
     async fn send_report(self, id: ChannelId) -> ChannelId {
         let Some(state) = self.confirmed_state().await else { return id };
@@ -116,8 +163,8 @@ impl Notifier {
             let error = "no recipient gets the alerts of the whole fleet. Add an address to the channel";
             return if weekly.reached.is_empty() { Err(SendError::Retry(error.to_owned())) } else { Ok(None) };
         }
-        let offline = OfflineAddresses::of(state);
-        let report = Report::of(Grader { state, now, offline: &offline }, |_| true);
+        let address_faults = AddressFaults::of(state);
+        let report = Report::of(Grader { state, now, address_faults: &address_faults }, |_| true);
         let key = WeeklyReport::key(state, channel, now);
         let cluster_key = cluster_key_at(&self.cluster_key, state);
         let renderer = Renderer { state, channel, cluster_key: &cluster_key };

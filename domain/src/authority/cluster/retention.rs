@@ -15,6 +15,7 @@ use crate::{
     draft::Draft,
     drain,
     join_token::JoinToken,
+    level::Level,
     nouns::{AlertId, DrainId, JoinTokenId, ObjectRef, OperationId},
     operation::{Operation, Status, Task},
     rejection::{FieldFault, Rejection},
@@ -103,8 +104,8 @@ fn expired(state: &State, floor: Revision, now: Timestamp) -> Expired {
     let join_tokens = state.join_tokens().iter().filter(|row| is_old(row.changed) && !is_needed_token(state, row));
     // An alert that inhibits others expires with a later decision than they do.
     let causes: BTreeSet<_> = state.alerts().iter().filter_map(|row| row.inhibited_by).collect();
-    let alerts =
-        state.alerts().iter().filter(|row| is_old(row.changed) && !row.is_open() && !causes.contains(&ObjectRef::Alert(row.id)));
+    let is_needed_alert = |alert: AlertId| causes.contains(&ObjectRef::Alert(alert)) || awaits_resolution(state, alert);
+    let alerts = state.alerts().iter().filter(|row| is_old(row.changed) && !row.is_open() && !is_needed_alert(row.id));
     let drains = state.drains().iter().filter(|row| is_old(row.changed) && row.status != drain::Status::Running);
     Expired {
         operations: operations.map(|row| row.id).take(EXPIRED_MAX).collect(),
@@ -112,6 +113,12 @@ fn expired(state: &State, floor: Revision, now: Timestamp) -> Expired {
         alerts: alerts.map(|row| row.id).take(EXPIRED_MAX).collect(),
         drains: drains.map(|row| row.id).take(EXPIRED_MAX).collect(),
     }
+}
+
+/// A channel that is disabled sends the resolution when it is enabled again.
+fn awaits_resolution(state: &State, alert: AlertId) -> bool {
+    let mut messages = state.channels().iter().filter_map(|channel| channel.notified.get(&alert));
+    state.level() >= Level::SEVENTH && messages.any(|last| last.impact.is_some())
 }
 
 fn is_needed_operation(state: &State, operation: &Operation) -> bool {

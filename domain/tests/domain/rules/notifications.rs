@@ -24,12 +24,15 @@ use bursar_domain::{
 };
 use bursar_testing::{Ledger, submission};
 
-use super::{fleet::*, notation::*};
+use super::{fleet::*, notation::*, retention};
 
 const DUTY: Actor = Actor::Duty(Duty::Notification);
 const CHANNEL: ChannelId = ChannelId(1);
 const HOUR_MS: u64 = 60 * MINUTE_MS;
 const READ_ONLY: Report = Report::Offline(OfflineReason::ReadOnly);
+/// The free space of a disk with 1,000 bytes that raises an alert of each severity.
+const WARNING_BYTES: u64 = 80;
+const CRITICAL_BYTES: u64 = 1;
 
 fn sealed() -> SealedSecret {
     SealedSecret(vec![7; 40])
@@ -219,10 +222,14 @@ struct Scenario {
 }
 
 impl Scenario {
-    /// Two servers. The first one has the store points.
     fn without_channel(store_points: u64) -> Self {
+        Self::at_level(Level::FIFTH, store_points)
+    }
+
+    /// Two servers. The first one has the store points.
+    fn at_level(level: Level, store_points: u64) -> Self {
         let events = (1..=store_points).flat_map(|number| [created(number, 1), reported(number, 1, Report::Online)]);
-        let state = servers(2).and(events).at_level(Level::FIFTH).into_state();
+        let state = servers(2).and(events).at_level(level).into_state();
         Self { ledger: Ledger { state, journal: Vec::new() }, now: START }
     }
 
@@ -244,6 +251,12 @@ impl Scenario {
 
     fn report(&mut self, store_point: u64, condition: Report) {
         self.run(Actor::Server(FIRST), report(StorePointId(store_point), condition));
+    }
+
+    fn measure(&mut self, free_bytes: u64) {
+        let space =
+            store_point::Command::ReportSpace { store_point: STORE_POINT, others: Vec::new(), free_bytes, total_bytes: 1_000 };
+        self.run(DETECTION, space.into());
     }
 
     fn alert_of(&self, kind: Kind, subject: impl Into<ObjectRef>) -> Option<&Alert> {
@@ -588,19 +601,17 @@ fn flapping_alert_that_stays_down_is_sent_once_more() {
 
 #[test]
 fn rise_that_ends_an_acknowledgement_or_a_mute_is_sent() {
-    const WARNING: u64 = 80;
-    const CRITICAL: u64 = 1;
     let measure = |scenario: &mut Scenario, free_bytes: u64| {
-        let (store_point, others) = (STORE_POINT, Vec::new());
-        scenario.run(DETECTION, store_point::Command::ReportSpace { store_point, others, free_bytes, total_bytes: 1_000 }.into());
+        scenario.measure(free_bytes);
         scenario.topics_after(MINUTE_MS)
     };
     for silence in [acknowledge(AlertId(1)), mute(AlertId(1), 3_600)] {
         let mut scenario = Scenario::with_webhook(1);
-        let topics = [WARNING, CRITICAL, WARNING, CRITICAL, WARNING].map(|free_bytes| measure(&mut scenario, free_bytes));
+        let topics = [WARNING_BYTES, CRITICAL_BYTES, WARNING_BYTES, CRITICAL_BYTES, WARNING_BYTES]
+            .map(|free_bytes| measure(&mut scenario, free_bytes));
         assert_eq!(topics.concat(), [Topic::Firing, Topic::Worsened]);
         scenario.run(ADMINISTRATOR, silence);
-        assert_eq!(measure(&mut scenario, CRITICAL), [Topic::Worsened]);
+        assert_eq!(measure(&mut scenario, CRITICAL_BYTES), [Topic::Worsened]);
         assert_eq!(scenario.topics_after(MINUTE_MS), []);
     }
 }
@@ -692,16 +703,10 @@ fn url_is_validated_and_reduced_to_its_origin() {
 impl Scenario {
     /// A mail channel to `ops@` and `slow@`, at the sixth level.
     fn with_two_recipients(store_points: u64) -> Self {
-        let mut scenario = Self::at_sixth_level(store_points);
+        let mut scenario = Self::at_level(Level::SIXTH, store_points);
         let addresses = Some(vec!["ops@example.com".into(), "slow@example.com".into()]);
         scenario.run(ADMINISTRATOR, mail(Change { addresses, ..mail_values() }));
         scenario
-    }
-
-    fn at_sixth_level(store_points: u64) -> Self {
-        let events = (1..=store_points).flat_map(|number| [created(number, 1), reported(number, 1, Report::Online)]);
-        let state = servers(2).and(events).at_level(Level::SIXTH).into_state();
-        Self { ledger: Ledger { state, journal: Vec::new() }, now: START }
     }
 
     /// Waits, and sends all that is due to a server that gives `slow@` this result. Returns the mails that have arrived.
@@ -751,7 +756,7 @@ fn lasting_deferral_raises_the_alert_and_ends_after_a_day() {
 
 #[test]
 fn greylisting_of_the_only_recipient_raises_no_alert() {
-    let mut scenario = Scenario::at_sixth_level(1);
+    let mut scenario = Scenario::at_level(Level::SIXTH, 1);
     scenario.run(ADMINISTRATOR, mail(Change { addresses: Some(vec!["slow@example.com".into()]), ..mail_values() }));
     scenario.report(1, MISSING);
     for _ in 0..5 {
@@ -763,7 +768,7 @@ fn greylisting_of_the_only_recipient_raises_no_alert() {
 
 #[test]
 fn channel_waits_as_long_as_its_receiver_asks() {
-    let mut scenario = Scenario::at_sixth_level(1);
+    let mut scenario = Scenario::at_level(Level::SIXTH, 1);
     scenario.run(ADMINISTRATOR, webhook("hook"));
     scenario.report(1, MISSING);
     scenario.wait(MINUTE_MS);
@@ -777,7 +782,7 @@ fn channel_waits_as_long_as_its_receiver_asks() {
 
 #[test]
 fn pagerduty_gets_each_alert_by_itself() {
-    let mut scenario = Scenario::at_sixth_level(30);
+    let mut scenario = Scenario::at_level(Level::SIXTH, 30);
     let integration =
         IntegrationChange { format: Some(Format::Pagerduty), sealed_routing_key: Some(sealed()), ..Default::default() };
     let values = Box::new(Change { name: Some("pager".into()), url: Some(url()), integration, ..Change::default() });
@@ -787,8 +792,73 @@ fn pagerduty_gets_each_alert_by_itself() {
 }
 
 #[test]
+fn sent_alert_is_resolved_although_its_kind_is_switched_off() {
+    for (level, expected) in [(Level::SIXTH, &[][..]), (Level::SEVENTH, &[Topic::Resolved])] {
+        let mut scenario = Scenario::at_level(level, 2);
+        scenario.run(ADMINISTRATOR, webhook("hook"));
+        scenario.report(1, READ_ONLY);
+        assert_eq!(scenario.topics_after(MINUTE_MS), [Topic::Firing]);
+        scenario.run(ADMINISTRATOR, configure(alert_settings::Change { webhook: Some(false), ..Default::default() }));
+
+        scenario.report(1, MISSING);
+        scenario.report(2, MISSING);
+        assert_eq!(scenario.topics_after(24 * HOUR_MS), [], "neither a new alert, nor a rise, nor a reminder");
+        scenario.report(1, Report::Online);
+        scenario.report(2, Report::Online);
+        assert_eq!(scenario.topics_after(0), expected, "level {level:?}");
+    }
+}
+
+#[test]
+fn retention_keeps_an_alert_until_its_resolution_is_sent() {
+    let mut scenario = Scenario::at_level(Level::SEVENTH, 1);
+    scenario.run(ADMINISTRATOR, webhook("hook"));
+    scenario.report(1, MISSING);
+    assert_eq!(scenario.topics_after(MINUTE_MS), [Topic::Firing]);
+    scenario.run(ADMINISTRATOR, edit(Change { enabled: Some(false), ..Change::default() }));
+    scenario.run(ADMINISTRATOR, acknowledge(AlertId(1)));
+    scenario.report(1, Report::Online);
+    let alerts_after_retention = |scenario: &mut Scenario| {
+        scenario.wait(24 * HOUR_MS);
+        scenario.run(retention::RETENTION, retention::apply(scenario.ledger.state.revision()));
+        scenario.ledger.state.alerts().len()
+    };
+    scenario.run(ADMINISTRATOR, retention::set(retention::POLICY));
+    assert_eq!(alerts_after_retention(&mut scenario), 1);
+
+    scenario.run(ADMINISTRATOR, edit(Change { enabled: Some(true), ..Change::default() }));
+    assert_eq!(scenario.topics_after(0), [Topic::Resolved]);
+    assert_eq!(alerts_after_retention(&mut scenario), 0);
+}
+
+#[test]
+fn alertmanager_gets_a_sent_alert_again_until_it_is_resolved() {
+    let mut scenario = Scenario::at_level(Level::SIXTH, 1);
+    let integration = IntegrationChange { format: Some(Format::Alertmanager), ..Default::default() };
+    let values = Box::new(Change { name: Some("pager".into()), url: Some(url()), integration, ..Change::default() });
+    scenario.run(ADMINISTRATOR, channel::Command::Create { medium: Medium::Webhook, values }.into());
+    scenario.run(ADMINISTRATOR, webhook("standard"));
+    let repeated = |scenario: &Scenario| -> Vec<Severity> {
+        let state = &scenario.ledger.state;
+        plan::repeating_channels(state).flat_map(|channel| plan::unresolved(state, channel)).map(|alert| alert.severity).collect()
+    };
+
+    scenario.measure(WARNING_BYTES);
+    assert_eq!(repeated(&scenario), [], "its delay has not passed");
+    scenario.delivered_after(MINUTE_MS);
+    scenario.measure(CRITICAL_BYTES);
+    assert_eq!(repeated(&scenario), [Severity::Warning], "its rise is not sent yet");
+    scenario.delivered_after(0);
+    scenario.run(ADMINISTRATOR, acknowledge(AlertId(1)));
+    assert_eq!(repeated(&scenario), [Severity::Critical]);
+    scenario.measure(900);
+    scenario.delivered_after(0);
+    assert_eq!(repeated(&scenario), []);
+}
+
+#[test]
 fn stored_secrets_do_not_follow_to_another_receiver() {
-    let mut scenario = Scenario::at_sixth_level(1);
+    let mut scenario = Scenario::at_level(Level::SIXTH, 1);
     let integration =
         IntegrationChange { format: Some(Format::Ntfy), sealed_authorization: Some(sealed()), ..Default::default() };
     let values = Box::new(Change { name: Some("phone".into()), url: Some(url()), integration, ..Change::default() });
@@ -805,7 +875,7 @@ fn stored_secrets_do_not_follow_to_another_receiver() {
 
 #[test]
 fn signing_ends_only_with_a_change_to_another_service() {
-    let mut scenario = Scenario::at_sixth_level(1);
+    let mut scenario = Scenario::at_level(Level::SIXTH, 1);
     let in_format = |format| Change {
         url: Some(url()),
         integration: IntegrationChange { format: Some(format), ..Default::default() },

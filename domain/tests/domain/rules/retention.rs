@@ -14,20 +14,20 @@ use bursar_domain::{
 
 use super::notation::*;
 
-const RETENTION: Actor = Actor::Duty(Duty::Retention);
+pub(super) const RETENTION: Actor = Actor::Duty(Duty::Retention);
 const CLUSTER: ObjectRef = ObjectRef::Cluster;
-const POLICY: Policy = Policy { max_age_seconds: Some(60), max_bytes: None };
+pub(super) const POLICY: Policy = Policy { max_age_seconds: Some(60), max_bytes: None };
 const HOUR_MS: u64 = 60 * MINUTE_MS;
 
 fn with_policy(given: Given) -> Given {
     given.at_level(Level::FIFTH).and([cluster::Event::RetentionSet { policy: POLICY }.into()])
 }
 
-fn set(policy: Policy) -> Command {
+pub(super) fn set(policy: Policy) -> Command {
     cluster::Command::SetRetention { policy }.into()
 }
 
-fn apply(floor: Revision) -> Command {
+pub(super) fn apply(floor: Revision) -> Command {
     cluster::Command::ApplyRetention { floor }.into()
 }
 

@@ -5,18 +5,16 @@ use std::iter;
 use bursar_domain::{
     State,
     alert::{Condition, Severity},
+    alert_settings,
     notification::{AlertSnapshot, Content, Topic},
 };
 use serde_json::{Map, Value, json};
 
 use super::{
-    cluster_id, link,
+    cluster_id, link, page_of,
     text::{TEST_TITLE, summary},
 };
 use crate::Secret;
-
-/// Alertmanager resolves an alert without an end if it is not repeated within minutes.
-const NEVER: &str = "2200-01-01T00:00:00Z";
 
 /// An event of PagerDuty's Events API v2. Without `content`, it is a test message.
 pub(super) fn pagerduty(state: &State, routing_key: &Secret, key: &str, content: Option<&Content>) -> Value {
@@ -59,33 +57,47 @@ pub(super) fn alertmanager(state: &State, key: &str, content: Option<&Content>) 
     alerts.flat_map(|alert| entries(content, alert, &cluster)).collect()
 }
 
+/// Repeats alerts, so that Alertmanager keeps them.
+pub(super) fn repetition(state: &State, alerts: &[AlertSnapshot]) -> Value {
+    let cluster = cluster_id(state);
+    let base_url = alert_settings::general(state).base_url;
+    alerts.iter().map(|alert| firing(alert, alert.severity, &cluster, base_url.as_deref())).collect()
+}
+
 /// Labels identify an alert, so a change of the severity makes another one. It must be resolved under both severities.
 fn entries(content: &Content, alert: &AlertSnapshot, cluster: &str) -> Vec<Value> {
-    let since = alert.condition.since().to_string();
-    let resolved_at = match alert.condition {
-        Condition::Resolved { at, .. } => at.to_string(),
-        Condition::Firing { .. } => since.clone(),
-    };
-    let entry = |severity: Severity, ends_at: &str| {
-        let labels = json!({
-            "alertname": alert.kind.code(),
-            "severity": severity.to_string(),
-            "bursar_cluster": cluster,
-            "bursar_alert": alert.id.0.to_string(),
-        });
-        let mut annotations = details(alert);
-        annotations.insert("summary".into(), summary(alert).into());
-        let mut entry = json!({ "labels": labels, "annotations": annotations, "startsAt": since, "endsAt": ends_at });
-        if let Some(url) = link(content, alert.id) {
-            entry["generatorURL"] = url.into();
-        }
+    let firing = |severity| firing(alert, severity, cluster, content.base_url.as_deref());
+    let resolved = |severity| {
+        let (Condition::Resolved { at, .. } | Condition::Firing { since: at }) = alert.condition;
+        let mut entry = firing(severity);
+        entry["startsAt"] = alert.condition.since().to_string().into();
+        entry["endsAt"] = at.to_string().into();
         entry
     };
     match (content.topic, alert.severity) {
-        (Topic::Resolved, _) => vec![entry(Severity::Warning, &resolved_at), entry(Severity::Critical, &resolved_at)],
-        (Topic::Worsened, Severity::Critical) => vec![entry(Severity::Warning, &resolved_at), entry(Severity::Critical, NEVER)],
-        (_, severity) => vec![entry(severity, NEVER)],
+        (Topic::Resolved, _) => vec![resolved(Severity::Warning), resolved(Severity::Critical)],
+        (Topic::Worsened, Severity::Critical) => vec![resolved(Severity::Warning), firing(Severity::Critical)],
+        (_, severity) => vec![firing(severity)],
     }
+}
+
+/// It has no times, so Alertmanager uses its own clock, and ends it after its `resolve_timeout`. An explicit end would outrank that of
+/// a resolution which is still in the future by that clock, and a start after the timeout would be refused.
+fn firing(alert: &AlertSnapshot, severity: Severity, cluster: &str, base_url: Option<&str>) -> Value {
+    let labels = json!({
+        "alertname": alert.kind.code(),
+        "severity": severity.to_string(),
+        "bursar_cluster": cluster,
+        "bursar_alert": alert.id.0.to_string(),
+    });
+    let mut annotations = details(alert);
+    annotations.insert("summary".into(), summary(alert).into());
+    annotations.insert("since".into(), alert.condition.since().to_string().into());
+    let mut entry = json!({ "labels": labels, "annotations": annotations });
+    if let Some(base_url) = base_url {
+        entry["generatorURL"] = page_of(base_url, alert.id).into();
+    }
+    entry
 }
 
 fn details(alert: &AlertSnapshot) -> Map<String, Value> {
