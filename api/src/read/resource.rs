@@ -13,7 +13,7 @@ use axum::{
 };
 use bursar_domain::{
     Actor, Cursor, LedgerTime, ObjectRef, Permission, ServerId, State, Timestamp, Wording,
-    device_protection::{Grader, OfflineAddresses, Protection},
+    device_protection::{AddressFaults, Grader, Protection},
     table::{Row, Table},
     text::Name,
 };
@@ -233,7 +233,7 @@ pub(crate) struct View {
     /// Who has made the change that the response is for.
     changed_by: Option<Actor>,
     /// Made on first use, so that all devices of a response are graded at one time.
-    grading: OnceLock<(Timestamp, OfflineAddresses)>,
+    grading: OnceLock<(Timestamp, AddressFaults)>,
 }
 
 impl View {
@@ -275,8 +275,8 @@ impl View {
     }
 
     pub(crate) fn grader(&self) -> Grader<'_> {
-        let (now, offline) = self.grading.get_or_init(|| (self.ledger_time().ledger, OfflineAddresses::of(self)));
-        Grader { state: self, now: *now, offline }
+        let (now, address_faults) = self.grading.get_or_init(|| (self.ledger_time().ledger, AddressFaults::of(self)));
+        Grader { state: self, now: *now, address_faults }
     }
 
     pub(crate) const fn is_past(&self) -> bool {

@@ -2,9 +2,9 @@
 
 use axum::http::{Method, StatusCode};
 use bursar_domain::{
-    RoleId, ServerId,
+    ArchiveId, RoleId, ServerId,
     archive::{DAY_MS, Damage, Report},
-    repository::Usage,
+    repository::{ClientReport, Presented, Usage, Use},
 };
 use serde_json::{Value, json};
 
@@ -90,6 +90,35 @@ async fn device_without_a_credential_is_locked_out() {
     assert_eq!(shown(&world).await, json!(["locked_out", "credential_unused"]));
     let history = world.read("timeline?subject=device:1").await.to_string();
     assert!(history.contains("credential 1"), "{history}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn returned_home_needs_a_failback_and_no_credential() {
+    let (world, _) = protected().await;
+    world.report_damage(1, Damage::Missing);
+    assert_eq!(world.post("/api/v1/archives/1/promote", &json!({ "in_place": true })).send().await.status, StatusCode::OK);
+    let former = world.home(1);
+    world.report_on_archives(former.server, Report::Integrity { copy: former.copy, damage: None });
+    // The leader notes the return.
+    world.carry_out_plan();
+    world.while_creating(world.post("/api/v1/devices/1/credentials", &json!({ "destination": 2 }))).await;
+    assert_eq!(shown(&world).await, json!(["locked_out", "credential_unused"]));
+
+    world.clock.advance_ms(1_000);
+    let state = world.authority.state();
+    let repository = state.archives().get(ArchiveId(2)).unwrap().repository.as_ref().unwrap();
+    let credential = repository.credentials.last().unwrap();
+    let used = Use {
+        repository: repository.name,
+        secret: credential.secret,
+        address: repository.files[&credential.id].address.clone(),
+        address_was_lost: false,
+        certificate: Presented::Unknown,
+    };
+    world.report_on_archives(OFFSITE, Report::Client(ClientReport::Used(used)));
+    back_up(&world, 2);
+    assert_eq!(shown(&world).await, json!(["single_copy", "awaits_failback"]));
+    assert!(world.read("devices/1").await["protection"].to_string().contains("`bursar archive failback 1 --wait`"));
 }
 
 #[tokio::test]

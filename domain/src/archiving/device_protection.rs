@@ -16,7 +16,9 @@ use std::{collections::BTreeMap, fmt};
 
 use crate::{
     archive::{self, Archive},
+    cluster::own_certificates::{self, OwnCertificate},
     device::Device,
+    mirror::failback,
     nouns::{DeviceId, ServerId},
     repository::{addresses, lockout},
     server::Condition,
@@ -106,11 +108,16 @@ impl Protection<'_> {
     }
 }
 
-/// The addresses of the servers that are offline. A URL that names one does not work, wherever its archive is.
+/// What keeps a URL from working, wherever its archive is. It is collected once for all devices.
 #[derive(Debug, Default)]
-pub struct OfflineAddresses(BTreeMap<Address, ServerId>);
+pub struct AddressFaults {
+    /// The addresses of the servers that are offline.
+    offline: BTreeMap<Address, ServerId>,
+    /// The operator's own certificates for devices, in the order of their expiry.
+    certificates: Vec<(ServerId, OwnCertificate)>,
+}
 
-impl OfflineAddresses {
+impl AddressFaults {
     pub fn of(state: &State) -> Self {
         let mut offline = BTreeMap::new();
         for server in state.servers().iter().filter(|server| server.condition == Condition::Offline) {
@@ -128,7 +135,10 @@ impl OfflineAddresses {
                 }
             }
         }
-        Self(offline)
+        let own = own_certificates::all(state);
+        let mut certificates: Vec<_> = own.filter_map(|(machine, it)| Some((machine.server()?, it.clone()))).collect();
+        certificates.sort_by_key(|(_, certificate)| certificate.expires_at);
+        Self { offline, certificates }
     }
 }
 
@@ -138,7 +148,7 @@ pub struct Grader<'s> {
     pub state: &'s State,
     /// The ledger time.
     pub now: Timestamp,
-    pub offline: &'s OfflineAddresses,
+    pub address_faults: &'s AddressFaults,
 }
 
 impl<'s> Grader<'s> {
@@ -150,7 +160,7 @@ impl<'s> Grader<'s> {
             if device.deactivated {
                 protection.archive.get_or_insert(archive);
             } else if lockout::is_in_use(archive) {
-                own_copies += usize::from(archive.takeover.is_none());
+                own_copies += usize::from(archive.takeover.is_none() && failback::used_instead(self.state, archive).is_none());
                 protection.consider(archive, rules::cause_in(self, device, archive));
             }
         }
@@ -190,8 +200,10 @@ impl<'s> Protection<'s> {
     }
 
     fn consider(&mut self, archive: &'s Archive, cause: Option<Cause<'s>>) {
-        let grade = |cause: Option<Cause<'_>>| cause.map_or(Grade::Protected, Cause::grade);
-        if self.archive.is_none() || grade(cause) < grade(self.cause) {
+        // A failback also gives the successor of its archive a second copy.
+        let rank =
+            |cause: Option<Cause<'_>>| (cause.map_or(Grade::Protected, Cause::grade), cause != Some(Cause::AwaitsFailback));
+        if self.archive.is_none() || rank(cause) < rank(self.cause) {
             self.cause = cause;
             self.archive = Some(archive);
         }

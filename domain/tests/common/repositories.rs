@@ -40,6 +40,7 @@ pub(super) const USAGE: Usage = Usage {
     trash_snapshots: None,
     gap_until: None,
     doubt: None,
+    backup_credential: None,
 };
 
 pub(super) const RESTORE_POLICY: RestorePolicy = RestorePolicy { weeks: 8, months: 120 };

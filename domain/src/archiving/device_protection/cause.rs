@@ -28,10 +28,12 @@ pub enum Cause<'s> {
     RollingBack,
     /// The URL on the device names this server. The home is another one.
     AddressOffline(ServerId),
+    /// The operator's own certificate for the host in its URL.
+    CertificateExpired(ServerId),
 
     Files(lockout::Cause<'s>),
     NoCredential,
-    /// Only the operator may have its files.
+    /// Only the operator may have its files. The credential of the last backup is revoked.
     CredentialUnused,
     SecretRevoked,
     ArchiveFull,
@@ -49,6 +51,8 @@ pub enum Cause<'s> {
     MirrorDamaged,
     /// The lag has reached its limit, or the copying keeps failing.
     MirrorBehind,
+    /// The archive is a former home that has returned. The device uses its successor.
+    AwaitsFailback,
     FailingBack,
 
     /// It replaces a cause of this grade for a reader who may not see the archive.
@@ -81,7 +85,8 @@ impl Cause<'_> {
             | Self::InboundBackupOff(_)
             | Self::Rebuilding
             | Self::RollingBack
-            | Self::AddressOffline(_) => Grade::Unreachable,
+            | Self::AddressOffline(_)
+            | Self::CertificateExpired(_) => Grade::Unreachable,
             Self::Files(_) | Self::NoCredential | Self::CredentialUnused | Self::SecretRevoked | Self::ArchiveFull => {
                 Grade::LockedOut
             }
@@ -92,6 +97,7 @@ impl Cause<'_> {
             | Self::MirrorUnreachable(_)
             | Self::MirrorDamaged
             | Self::MirrorBehind
+            | Self::AwaitsFailback
             | Self::FailingBack => Grade::SingleCopy,
             Self::NotVisible(grade) => grade,
         }
@@ -111,6 +117,7 @@ impl Cause<'_> {
             Self::Rebuilding => "rebuilding",
             Self::RollingBack => "rolling_back",
             Self::AddressOffline(_) => "address_offline",
+            Self::CertificateExpired(_) => "certificate_expired",
             Self::Files(cause) => cause.code(),
             Self::NoCredential => "no_credential",
             Self::CredentialUnused => "credential_unused",
@@ -126,6 +133,7 @@ impl Cause<'_> {
             Self::MirrorUnreachable(_) => "mirror_unreachable",
             Self::MirrorDamaged => "mirror_damaged",
             Self::MirrorBehind => "mirror_behind",
+            Self::AwaitsFailback => "awaits_failback",
             Self::FailingBack => "failing_back",
             Self::NotVisible(_) => "not_visible",
         }
@@ -136,7 +144,9 @@ impl Cause<'_> {
         let destination = archive.map_or(0, |archive| archive.destination.0);
         let archive = archive.map_or(0, |archive| archive.id.0);
         let alert = format!("Follow the remedy of its alert: `bursar alert list --filter subject=archive:{archive}`.");
-        let credential = format!("`bursar credential add id:{device} --destination id:{destination} --out DIRECTORY`");
+        let credential = format!(
+            "`bursar credential add id:{device} --destination id:{destination} --out DIRECTORY`. For a kit, add --schedule and --path."
+        );
         let mirror = format!("`bursar protection --destination id:{destination}`");
         let meanwhile = |standby| match standby {
             Standby::Ready => format!(
@@ -156,7 +166,10 @@ impl Cause<'_> {
             Self::Damage(_) => format!("A mirror repairs damaged objects by itself. If the damage stays: {alert}"),
             Self::Healing(_) | Self::MassDeletion | Self::DataVanished => alert,
             Self::ServerOffline(_, standby) => {
-                format!("Start the server: `bursar doctor` on its machine shows what it lacks.{}", meanwhile(standby))
+                format!(
+                    "Start the server: `bursar doctor --dir DIRECTORY` on its machine shows what it lacks.{}",
+                    meanwhile(standby)
+                )
             }
             Self::StorePointOffline(id, standby) => {
                 format!("Bring the disk back: `bursar store-point show id:{}` has the reason.{}", id.0, meanwhile(standby))
@@ -169,14 +182,18 @@ impl Cause<'_> {
                 format!("Wait until it has ended: `bursar archive show {archive}`.")
             }
             Self::AddressOffline(server) => {
-                format!(
-                    "Bring the server back: `bursar server show id:{}`. Or give the device new files: {credential}.",
-                    server.0
-                )
+                format!("Bring the server back: `bursar server show id:{}`. Or give the device new files: {credential}", server.0)
+            }
+            Self::CertificateExpired(_) => {
+                "Renew the files of [device_certificate] on that server. It reads them within 10 seconds.".to_owned()
             }
             Self::Files(cause) => cause.remedy().to_string().replace("DEVICE", &archive.to_string()),
-            Self::NoCredential => format!("Give the device new files: {credential}. If it is no longer in use, deactivate it."),
-            Self::CredentialUnused => "Copy the new files to the device, and run a backup there.".to_owned(),
+            Self::NoCredential => {
+                format!("Give the device new files: {credential} If the device is no longer in use, deactivate it.")
+            }
+            Self::CredentialUnused => {
+                "Install the new kit on the device, or replace the files of its credential there. Then run a backup.".to_owned()
+            }
             Self::SecretRevoked => format!("Run `bursar device replace-secret id:{device}`, and enroll the device again."),
             Self::ArchiveFull => {
                 format!("Run `restic forget --prune` on the device, or raise the quota: `bursar archive quota {archive} SIZE`.")
@@ -193,7 +210,10 @@ impl Cause<'_> {
             Self::NotMirrored => {
                 format!("Mirror its destination to another one: `bursar destination edit id:{destination} --mirror-to NAME`.")
             }
-            Self::MirrorUnreachable(id) => format!("Bring the store point back: `bursar store-point show id:{}`.", id.0),
+            Self::MirrorUnreachable(id) => {
+                format!("Bring its server or its disk back: `bursar store-point show id:{}` has the reason.", id.0)
+            }
+            Self::AwaitsFailback => format!("Join the backups of both sites: `bursar archive failback {archive} --wait`."),
             Self::MirrorDamaged => format!("The home repairs the mirror by itself. If the damage stays, see {mirror}."),
             Self::MirrorIncomplete | Self::MirrorBehind => format!("See what the copying waits for: {mirror}."),
         }
@@ -216,9 +236,10 @@ impl fmt::Display for Cause<'_> {
             Self::Rebuilding => f.write_str("its archive is being rebuilt from the mirror"),
             Self::RollingBack => f.write_str("its repository is being rolled back"),
             Self::AddressOffline(server) => write!(f, "its URL names {server}, which is offline"),
+            Self::CertificateExpired(server) => write!(f, "the certificate for its URL has expired on {server}"),
             Self::Files(cause) => cause.fmt(f),
             Self::NoCredential => f.write_str("it has no credential that can back up"),
-            Self::CredentialUnused => f.write_str("it has not used its new credential yet"),
+            Self::CredentialUnused => f.write_str("it has not backed up with its present credential yet"),
             Self::SecretRevoked => f.write_str("its secret is revoked"),
             Self::ArchiveFull => f.write_str("its archive has reached its quota, or the limit of objects"),
             Self::NoArchive => f.write_str("it has no archive"),
@@ -232,6 +253,7 @@ impl fmt::Display for Cause<'_> {
             Self::MirrorUnreachable(store_point) => write!(f, "its mirror on {store_point} is unreachable"),
             Self::MirrorDamaged => f.write_str("its mirror is damaged"),
             Self::MirrorBehind => f.write_str("its mirror is behind"),
+            Self::AwaitsFailback => f.write_str("its former home has returned, and lacks the backups since the promotion"),
             Self::FailingBack => f.write_str("its home is taking back the backups from its mirror"),
         }
     }

@@ -3,11 +3,14 @@
 use crate::{
     archive::{self, Archive, Status},
     device::{Device, SEEN_MS},
+    level::Level,
     mirror::{self, Phase, failback},
-    repository::{self, BackupPolicy, Credential, Repository, lockout},
+    nouns::ServerId,
+    repository::{self, BackupPolicy, Credential, Repository, addresses, lockout},
     server,
     state::State,
     store_point,
+    text::Address,
 };
 
 use super::{Cause, Grader, Standby};
@@ -15,6 +18,10 @@ use super::{Cause, Grader, Standby};
 /// The archive must be in use.
 pub(super) fn cause_in<'s>(grader: Grader<'s>, device: &Device, archive: &'s Archive) -> Option<Cause<'s>> {
     let state = grader.state;
+    if failback::used_instead(state, archive).is_some() {
+        let can_fail_back = state.level() >= Level::SEVENTH && archive.is_available(state);
+        return damaged(state, archive).or(can_fail_back.then_some(Cause::AwaitsFailback));
+    }
     damaged(state, archive)
         .or_else(|| unreachable(grader, archive))
         .or_else(|| locked_out(state, device, archive))
@@ -70,7 +77,22 @@ fn unreachable(grader: Grader<'_>, archive: &Archive) -> Option<Cause<'static>> 
         return Some(Cause::RollingBack);
     }
     let address = &repository.files_of(credential_in_use(repository)?)?.address;
-    grader.offline.0.get(address).map(|server| Cause::AddressOffline(*server))
+    if let Some(server) = grader.address_faults.offline.get(address) {
+        return Some(Cause::AddressOffline(*server));
+    }
+    with_expired_certificate(grader, archive, address).map(Cause::CertificateExpired)
+}
+
+/// A server that presents an expired certificate to a device with this address.
+fn with_expired_certificate(grader: Grader<'_>, archive: &Archive, address: &Address) -> Option<ServerId> {
+    let expired = grader.address_faults.certificates.iter().take_while(|(_, certificate)| certificate.expires_at <= grader.now);
+    for (id, certificate) in expired {
+        let Some(server) = grader.state.servers().get(*id).filter(|row| row.destination == archive.destination) else { continue };
+        if certificate.covers(address) && addresses::leads_to(grader.state, address, server) {
+            return Some(*id);
+        }
+    }
+    None
 }
 
 fn standby(state: &State, archive: &Archive) -> Standby {
@@ -81,10 +103,26 @@ fn standby(state: &State, archive: &Archive) -> Standby {
     }
 }
 
-/// The credential with which the device has last backed up, or else the newest one that can.
+/// Of the credentials that can back up: that of the last backup, or else the one that was used last, or else the newest one.
 fn credential_in_use(repository: &Repository) -> Option<&Credential> {
     let writers = repository.credentials.iter().filter(|credential| credential.access.can_add());
-    writers.max_by_key(|credential| (repository.files_of(credential).and_then(|files| files.last_used_at), credential.id))
+    writers.max_by_key(|credential| {
+        let last_used_at = repository.files_of(credential).and_then(|files| files.last_used_at);
+        (repository.usage.backup_credential == Some(credential.id), last_used_at, credential.id)
+    })
+}
+
+/// Whether the last backup was made with a credential that is revoked. Only a backup shows that another one has reached the device:
+/// an operator can have used it to read.
+fn has_lost_its_credential(repository: &Repository, in_use: &Credential) -> bool {
+    let Some(backed_up_at) = repository.last_backup_at else { return false };
+    match repository.usage.backup_credential {
+        Some(id) => id != in_use.id,
+        None => {
+            let mut writers = repository.credentials.iter().filter(|credential| credential.access.can_add());
+            repository.files_of(in_use).is_some() && writers.all(|credential| credential.issued_at > backed_up_at)
+        }
+    }
 }
 
 fn locked_out<'s>(state: &'s State, device: &Device, archive: &'s Archive) -> Option<Cause<'s>> {
@@ -93,13 +131,13 @@ fn locked_out<'s>(state: &'s State, device: &Device, archive: &'s Archive) -> Op
     };
     // A credential that only restores does not stop the backups.
     let stops_backups = |lockout: &lockout::Lockout<'_>| lockout.credential.is_none_or(|credential| credential.access.can_add());
+    let in_use = credential_in_use(repository);
     if let Some(lockout) = lockout::of_archive(state, archive).into_iter().find(stops_backups) {
-        return Some(Cause::Files(lockout.cause));
+        let is_issued = lockout.cause == lockout::Cause::NeedsCredential && in_use.is_some();
+        return Some(if is_issued { Cause::CredentialUnused } else { Cause::Files(lockout.cause) });
     }
-    let Some(credential) = credential_in_use(repository) else { return Some(Cause::NoCredential) };
-    let is_unused = repository.files_of(credential).is_some_and(|files| files.last_used_at.is_none());
-    let has_only_later_credentials = |at| repository.credentials.iter().all(|it| !it.access.can_add() || it.issued_at > at);
-    if is_unused && repository.last_backup_at.is_some_and(has_only_later_credentials) {
+    let Some(credential) = in_use else { return Some(Cause::NoCredential) };
+    if has_lost_its_credential(repository, credential) {
         return Some(Cause::CredentialUnused);
     }
     repository::is_full(state, archive, repository).then_some(Cause::ArchiveFull)

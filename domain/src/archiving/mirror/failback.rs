@@ -110,9 +110,13 @@ pub(crate) fn predecessors<'s>(state: &'s State, successor: &Archive) -> impl It
 
 /// Whether an operator can purge an active archive instead of failing back: its device uses an intact successor.
 pub(crate) fn is_replaced(state: &State, former: &Archive) -> bool {
+    state.level() >= Level::SEVENTH && used_instead(state, former).is_some_and(|live| is_intact(state, live))
+}
+
+/// The successor of a former home, unless the device can write to the former home too.
+pub(crate) fn used_instead<'s>(state: &'s State, former: &Archive) -> Option<&'s Archive> {
     let mut credentials = former.repository.iter().flat_map(|repository| &repository.credentials);
-    let is_in_use = credentials.any(|credential| credential.access.can_add());
-    state.level() >= Level::SEVENTH && !is_in_use && successor(state, former).is_some_and(|live| is_intact(state, live))
+    if credentials.any(|credential| credential.access.can_add()) { None } else { successor(state, former) }
 }
 
 /// The mirror whose history an archive is taking back.

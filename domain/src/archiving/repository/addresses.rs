@@ -95,7 +95,7 @@ pub(super) fn belongs_to(address: &Address, server: &Server) -> bool {
 }
 
 /// A name that no server of the destination has can lead to any of them.
-pub(super) fn leads_to(state: &State, address: &Address, server: &Server) -> bool {
+pub(crate) fn leads_to(state: &State, address: &Address, server: &Server) -> bool {
     belongs_to(address, server) || !destination::servers(state, server.destination).any(|other| belongs_to(address, other))
 }
 

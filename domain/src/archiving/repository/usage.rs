@@ -53,6 +53,9 @@ pub struct Usage {
     /// Set if the last snapshot does not count as a backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub doubt: Option<Doubt>,
+    /// The ID of the credential that has made the last backup, if that is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup_credential: Option<u32>,
 }
 
 /// `restic tag` and `restic rewrite --forget` store a snapshot, and then delete the one that it replaces. So a snapshot counts as a
@@ -116,13 +119,22 @@ impl Usage {
         trash_snapshots: None,
         gap_until: None,
         doubt: None,
+        backup_credential: None,
     };
 
     /// What a ledger below feature level 7 can take.
     #[doc(hidden)]
     #[must_use]
     pub const fn at_sixth_level(self) -> Self {
-        Self { head: None, deletions_began: None, trash_snapshots: None, gap_until: None, doubt: None, ..self }
+        Self {
+            head: None,
+            deletions_began: None,
+            trash_snapshots: None,
+            gap_until: None,
+            doubt: None,
+            backup_credential: None,
+            ..self
+        }
     }
 
     pub(crate) const fn needs_seventh_level(&self) -> bool {
@@ -131,6 +143,7 @@ impl Usage {
             || self.trash_snapshots.is_some()
             || self.gap_until.is_some()
             || self.doubt.is_some()
+            || self.backup_credential.is_some()
     }
 
     pub(super) fn last_backup(&self) -> Option<Timestamp> {
@@ -153,9 +166,12 @@ pub(crate) fn record_usage(draft: &mut Draft<'_>, id: ArchiveId, mut usage: Usag
     let state = draft.state();
     let Some((archive, repository)) = find(state, id) else { return };
     let (former, trash, overdue) = (repository.usage, &repository.trash, repository.overdue);
-    // A home forgets a refusal when it restarts, and does not pass it on in a move.
+    // A home forgets a refusal and the credential of a backup when it restarts, and does not pass them on in a move.
     if usage.last_snapshot == former.last_snapshot && usage.bytes >= former.bytes {
         usage.needed_quota = usage.needed_quota.or(former.needed_quota);
+    }
+    if !usage.has_other_backup_than(&former) {
+        usage.backup_credential = usage.backup_credential.or(former.backup_credential);
     }
     // A rollback can have undone a mass deletion before its report. An acceptance must cover it all the same.
     let new_deletion = usage.last_deletion.max(usage.mass_deletion).filter(|time| *time > trash.last_deletion());

@@ -5,7 +5,9 @@ use bursar_domain::{
     alert::{self, Alert, Kind, Severity},
     archive::{self, DAY_MS, Report},
     cluster::{self, device_ca, own_certificates::OwnCertificate},
-    destination, device, invariants,
+    destination, device,
+    device_protection::{AddressFaults, Cause, Grader},
+    invariants,
     mirror::{self, Target},
     repository::{
         self, Access, ClientReport, Credential, DestinationSettings, Holder, Presented, Restriction, Terms, addresses, lockout,
@@ -308,6 +310,21 @@ fn own_certificate_has_an_alert_before_it_expires() {
             "{days}"
         );
     }
+}
+
+#[test]
+fn expired_own_certificate_makes_its_devices_unreachable() {
+    let mut fleet = two_laptops();
+    let host = fleet.repository(FIRST).files[&1].address.host().to_owned();
+    report_own_certificate(&mut fleet, &host, ISSUER, 1);
+    let address_faults = AddressFaults::of(fleet.state());
+    let expired_after = |milliseconds| -> Vec<bool> {
+        let grader = Grader { state: fleet.state(), now: fleet.now.plus_ms(milliseconds), address_faults: &address_faults };
+        grader.all().map(|protection| protection.cause == Some(Cause::CertificateExpired(ServerId(1)))).collect()
+    };
+
+    assert_eq!(expired_after(DAY_MS / 2), [false, false]);
+    assert_eq!(expired_after(DAY_MS), [true, false]);
 }
 
 #[test]

@@ -1,4 +1,5 @@
-//! Tells the snapshots of `restic tag` and `restic rewrite --forget` from backups. See [`Doubt`].
+//! Tells the snapshots of `restic tag` and `restic rewrite --forget` from backups, and knows the credential of the last backup. See
+//! [`Doubt`].
 
 use bursar_domain::{Timestamp, repository::Doubt};
 use tokio::time::Instant;
@@ -9,6 +10,14 @@ pub(crate) struct Rewrites {
     /// The rewrites since the last backup.
     known: Option<Series>,
     undecided: Option<Undecided>,
+    newest: Option<Authored>,
+}
+
+/// A snapshot with the credential that has stored it.
+#[derive(Clone, Copy)]
+pub(super) struct Authored {
+    pub arrived: Timestamp,
+    pub credential: u32,
 }
 
 /// Consecutive snapshots that are no backups.
@@ -29,7 +38,9 @@ struct Undecided {
 
 impl Rewrites {
     /// `previous` is the newest other snapshot. A client without a lock shows no end of its run, so its snapshots always count.
-    pub(super) fn snapshot_stored(&mut self, arrived: Timestamp, previous: Option<Timestamp>, is_locked: bool) {
+    pub(super) fn snapshot_stored(&mut self, snapshot: Authored, previous: Option<Timestamp>, is_locked: bool) {
+        let arrived = snapshot.arrived;
+        self.newest = Some(snapshot);
         self.lock_deleted();
         let continued = self.known.filter(|series| previous >= Some(series.first));
         let series = continued.unwrap_or(Series { first: arrived, last_backup: previous });
@@ -48,6 +59,12 @@ impl Rewrites {
         if self.undecided.take().is_some() {
             self.known = None;
         }
+    }
+
+    /// `None` unless the last snapshot is a backup that has arrived since the copy was opened.
+    pub(super) fn backup_credential(&self, last_snapshot: Option<Timestamp>) -> Option<u32> {
+        let newest = self.newest?;
+        (last_snapshot == Some(newest.arrived) && self.doubt(last_snapshot).is_none()).then_some(newest.credential)
     }
 
     pub(super) fn doubt(&self, last_snapshot: Option<Timestamp>) -> Option<Doubt> {

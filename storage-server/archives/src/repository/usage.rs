@@ -39,6 +39,7 @@ impl Catalogue {
             trash_snapshots: (trash_snapshots > 0).then_some(trash_snapshots),
             gap_until: None,
             doubt: None,
+            backup_credential: None,
         }
     }
 

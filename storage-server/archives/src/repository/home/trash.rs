@@ -77,6 +77,7 @@ impl ArchiveStore {
                 head: copy.durable_head(),
                 gap_until,
                 doubt,
+                backup_credential: copy.session.rewrites.backup_credential(usage.last_snapshot),
                 received_bytes,
                 needed_quota: copy.session.needed_quota,
                 ..usage

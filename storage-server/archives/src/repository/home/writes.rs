@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use super::{Gate, Pass};
 use crate::{
-    repository::{Chunks, Contents, quota::Room},
+    repository::{Chunks, Contents, quota::Room, rewrites::Authored},
     state::Stored,
     store::{Limits, LockedCopy, Priority, StoreError, StreamedUpload},
 };
@@ -169,7 +169,8 @@ impl Gate {
         if key.kind == ObjectKind::Snapshots && existing.is_none() {
             copy.with_session(|session, catalogue| {
                 let is_locked = session.runs.is_locked(catalogue, self.now());
-                session.rewrites.snapshot_stored(stored.arrived, catalogue.last_visible_snapshot(), is_locked);
+                let snapshot = Authored { arrived: stored.arrived, credential: pass.credential.id };
+                session.rewrites.snapshot_stored(snapshot, catalogue.last_visible_snapshot(), is_locked);
             });
         }
         copy.commit_streamed(upload, stored.name(), pass.terms.fence)?;
