@@ -57,7 +57,7 @@ impl Device {
         // A new device gets its own password, although its first attempt lacks the recovery key.
         self.shell.output_of(r#"bursar credential add "$ODD" --schedule manual --path "$PWD/$ODD" --out new"#);
         let new = format!("{interpreter} new/{file}");
-        self.shell.assert_fails(1, &format!("{new} init"), &["set RESTIC_PASSWORD"]);
+        self.shell.assert_fails(1, &format!("{new} init"), &["Set RESTIC_PASSWORD"]);
         self.shell.output_of(&format!(
             "RESTIC_PASSWORD_FILE=recovery.key {new} init && {new} snapshots && ! grep -rFf recovery.key new"
         ));

@@ -284,7 +284,8 @@ async fn refuse_id_of_mirror(session: &Session<'_>, archive: &Archive, id: u32) 
     if !mirrors.iter().flat_map(|mirror| &mirror.repository).flat_map(|it| &it.credentials).any(|it| it.id == id) {
         return Ok(());
     }
-    let message = format!("The mirror of {} has a credential {id}.", archive.described());
+    let message =
+        format!("The ID {id} is ambiguous: the mirror of {} has such a credential. Nothing was revoked.", archive.described());
     let failure = Failure::new(Exit::Usage, message, format!("bursar credential list {}", archive.guid));
     Err(failure
         .with_hint(format!("Add --mirror to revoke that one. For that of the archive, name it by its GUID {}.", archive.guid)))

@@ -101,7 +101,7 @@ function Test-Repository { Invoke-Restic cat config *>$null; $LASTEXITCODE -eq 0
 
 function New-Repository {
     Invoke-Restic init >$null
-    if ($LASTEXITCODE -ne 0) { Fail 'cannot open or create the repository, see above. If it exists already, set RESTIC_PASSWORD to its password, and try again' }
+    if ($LASTEXITCODE -ne 0) { Fail 'cannot open or create the repository, see above. If it exists already, the password is wrong. Set RESTIC_PASSWORD to its password or its recovery key, and try again' }
     Say 'created the repository'
 }
 
@@ -132,7 +132,7 @@ function Get-PathAndTargets($path) {
 }
 
 function Start-Backup {
-    if (-not (Test-Password)) { Fail 'there is no password. Run backup.ps1 init, or set RESTIC_PASSWORD' }
+    if (-not (Test-Password)) { Fail 'there is no password. Run backup.ps1 init. If the repository exists already, first set RESTIC_PASSWORD to its password or its recovery key' }
     $retention = Read-Retention 'settings.txt'
     $keep = @($periods | Where-Object { $retention[$_] -gt 0 } | ForEach-Object { "--keep-$_=$($retention[$_])" })
     # The lock ends with this process, so a crash leaves none behind.
@@ -152,7 +152,7 @@ function Start-Backup {
         if ($onWindows -and (Test-Administrator)) { $options += '--use-fs-snapshot' }
 
         Invoke-Restic unlock >$null
-        if ($LASTEXITCODE -ne 0) { Fail 'cannot open the repository' }
+        if ($LASTEXITCODE -ne 0) { Fail 'cannot open the repository. If the password is wrong, set RESTIC_PASSWORD to the recovery key, and run backup.ps1 init' }
         Invoke-Restic backup @options
         if ($LASTEXITCODE -notin 0, 3) { Fail 'the backup has failed' }
         if ($LASTEXITCODE -eq 3 -or $missing) { Say 'warning: the backup lacks some files, so all older ones are kept'; exit 3 }

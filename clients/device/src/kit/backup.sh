@@ -111,7 +111,7 @@ opens() { run_briefly cat config >/dev/null 2>&1; }
 
 create_repository() {
     run_briefly init >/dev/null ||
-        fail "cannot open or create the repository, see above. If it exists already, set RESTIC_PASSWORD to its password, and try again"
+        fail "cannot open or create the repository, see above. If it exists already, the password is wrong. Set RESTIC_PASSWORD to its password or its recovery key, and try again"
     say "created the repository"
 }
 
@@ -132,7 +132,7 @@ init() {
 back_up() {
     [ -f "$kit/paths.txt" ] || fail "$kit/paths.txt is missing. Write the paths to back up into it, one on each line"
     use_password
-    has_given_password || fail "there is no password. Run $kit/backup.sh init, or set RESTIC_PASSWORD"
+    has_given_password || fail "there is no password. Run $kit/backup.sh init. If the repository exists already, first set RESTIC_PASSWORD to its password or its recovery key"
     check_settings "$kit/settings.txt"
     deadline=$(($(date +%s) + $(setting time-limit-seconds)))
     lock
@@ -168,7 +168,7 @@ END
     [ ! -f "$kit/excludes.txt" ] || set -- "$@" --exclude-file "$kit/excludes.txt"
 
     # Removes only the locks of processes that have ended.
-    run_limited unlock >/dev/null || fail "cannot open the repository"
+    run_limited unlock >/dev/null || fail "cannot open the repository. If the password is wrong, set RESTIC_PASSWORD to the recovery key, and run $kit/backup.sh init"
     if [ $result -eq 0 ]; then coverage=all-paths; else coverage=paths-missing; fi
     run_limited backup --tag $tag --tag $coverage --exclude-caches "$@" || result=$?
     case $result in
@@ -342,7 +342,7 @@ restore() {
 case ${1:-backup} in -h | --help | help) usage; exit ;; uninstall) ;; *) find_restic ;; esac
 case ${1:-backup}:$# in
 backup:[01]) back_up ;;
-init:1) init "$kit/password" ;;
+init:1) init "$kit/password"; say "If this device is lost, so is its password. Get a second one with: $kit/backup.sh add-recovery-key" ;;
 install:1) install_kit '' ;;
 install:3) [ "$2" = --recovery-key ] || misused; install_kit "$3" ;;
 uninstall:1) uninstall_kit ;;

@@ -207,8 +207,11 @@ impl<'p> Plan<'p> {
             for setting in &step.settings {
                 if let Some(command) = step.command_for_reduction(setting) {
                     let place = self.file.place(setting.line);
-                    let message =
-                        format!("{place}: `{}` would protect the backups of {} less.", setting.key.name, step.entry.described());
+                    let message = format!(
+                        "{place}: `{}` would weaken the protection of the backups of {}.",
+                        setting.key.name,
+                        step.entry.described()
+                    );
                     let hint = "Nothing was changed. Correct the file, or make this change with the next command.";
                     return Err(Failure::new(Exit::Conflict, message, command).with_hint(hint));
                 }
