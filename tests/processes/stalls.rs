@@ -11,7 +11,8 @@ use bursar_wire::{
 use crate::support::{
     Fleet,
     disk::{Shim, Watched},
-    site,
+    manual::Manual,
+    site, stderr_of,
     storage::{open_alerts, set_node_down_threshold},
     until, write_ahead,
 };
@@ -75,6 +76,45 @@ async fn damaged_end_of_a_log_is_restored_before_the_node_votes() {
     fleet.kill(leader);
     write(&fleet, &[damaged, behind], "after the repair").await;
     assert!(fleet.site_names().await.contains(&"only on two nodes".to_owned()));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn remedy_works_for_a_lost_voter_beside_a_damaged_log() {
+    let mut fleet = Fleet::start();
+    let leader = fleet.leader_term().await.leader;
+    let shell = Manual::of(&fleet, &[]).shell;
+    let [damaged, lost] = fleet.others(leader)[..] else { panic!("three nodes") };
+    fleet.kill(lost);
+    write(&fleet, &[leader], "acknowledged").await;
+    fleet.kill(damaged);
+    damage_last_record(&fleet, damaged);
+    fleet.restart(damaged);
+    until_stall(&fleet, damaged, damaged, MemberStall::LogRepair).await;
+    until("the leader misses its quorum", async || {
+        let status = fleet.status_of(leader).await?;
+        let is_stalled = status.checks.iter().any(|check| check.code == "member_stalled");
+        (is_stalled && status.stale.is_some()).then_some(())
+    })
+    .await;
+
+    for command in [&["site", "add", "refused"][..], &["cluster", "remove", &lost.to_string(), "--yes"]] {
+        let refused = fleet.run_command(command.iter().copied());
+        let message = stderr_of(&refused);
+        assert_eq!(refused.status.code(), Some(6), "{message}");
+        for expected in ["Nothing was changed", "the end of its log was damaged", "bursar authority recover"] {
+            assert!(message.contains(expected), "{expected}: {message}");
+        }
+    }
+    let advice = String::from_utf8_lossy(&fleet.run_command(["status", "-o", "json"]).stdout).into_owned();
+    assert!(!advice.contains("cluster remove"), "{advice}");
+    let remedy = advice.split('`').find(|command| command.ends_with("--yes")).expect("a command that recovers");
+
+    fleet.kill_all();
+    shell.output_of(&remedy.replace("DIR", &fleet.node(leader).dir.display().to_string()));
+    fleet.restart(leader);
+    fleet.wait_until_ready(leader).await;
+    write(&fleet, &[leader], "after the recovery").await;
+    assert!(fleet.site_names().await.contains(&"acknowledged".to_owned()));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -376,7 +376,8 @@ impl Failure {
 
 impl From<ReadError> for Failure {
     fn from(error: ReadError) -> Self {
-        let detail = format!("The read failed: {error}.");
+        // Changes read too, for instance to validate a token.
+        let detail = format!("The node cannot serve the request: {error}.");
         let failure = match error {
             ReadError::Unavailable { reason: reason @ Unavailability::NotUnderstood, .. } => {
                 unavailable(reason, detail).hint(SAME_VERSION)

@@ -196,7 +196,7 @@ async fn transfer_leadership(
         return Err(Failure::malformed("If-Match is not supported: this request changes no existing object."));
     }
     // No command is decided here, which would validate the token and the permission again.
-    let state = service.read_latest(None, call.deadline).await?;
+    let state = service.read_for_change(call.deadline).await?;
     caller.check(&state, service.now())?;
     caller.check_for_fleet(&state)?;
     let to = body.to.map(AuthorityNodeId);

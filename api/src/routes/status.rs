@@ -46,6 +46,10 @@ const COUNTED: [Permission; 8] = [
     Permission::TokenRead,
 ];
 const MEMBER_UNREACHABLE: &str = "member_unreachable";
+/// The remedy for a lost voter in a cluster without a quorum.
+const RECOVER: &str = "no quorum can remove it. Stop the other nodes, and compare their logs with `bursar authority recover --dir DIR \
+                       --dry-run`. Run `bursar authority recover --dir DIR --yes` on the one with the newest log, start it, and let \
+                       the other machines join again";
 
 /// The routes that need a token.
 pub(crate) fn routes() -> OpenApiRouter<Service> {
@@ -253,7 +257,7 @@ fn checks(node: &NodeStatus, members: &[MemberStatus], now: Timestamp) -> Vec<Ch
     checks.extend(stuck_membership_change(node));
     for member in members {
         match node.observations.stall(AuthorityNodeId(member.id)).filter(|_| member.intent == MemberIntent::Voting) {
-            Some(stall) => checks.push(stalled_member(member, stall)),
+            Some(stall) => checks.push(stalled_member(node, member, stall)),
             None if is_unresponsive(member) => checks.push(unreachable_member(node, member, now)),
             None => {}
         }
@@ -315,9 +319,19 @@ fn located(MemberStatus { id, name, peer_address, .. }: &MemberStatus) -> String
     format!("Authority node {} at {peer_address}", name.as_ref().map_or_else(|| id.to_string(), |name| format!("“{name}”")))
 }
 
-fn stalled_member(member: &MemberStatus, stall: Stall) -> Check {
+/// Whether the cluster can change its members, as far as this node knows.
+fn has_quorum(node: &NodeStatus) -> bool {
+    let tolerance = fault_tolerance(node);
+    node.leader.is_some() && tolerance.voters_reachable.is_none_or(|reachable| reachable >= tolerance.quorum)
+}
+
+fn stalled_member(node: &NodeStatus, member: &MemberStatus, stall: Stall) -> Check {
     let id = member.id;
     let remedy = match stall {
+        Stall::Disk if !has_quorum(node) => format!("Check the disk with its data directory. If the disk is lost, {RECOVER}."),
+        Stall::LogRepair if !has_quorum(node) => {
+            format!("Start all other voters. The node then gets the end of its log from them. If one of them is lost, {RECOVER}.")
+        }
         Stall::Disk => format!("Check the disk with its data directory. If the disk is lost, run `bursar cluster remove {id}`."),
         Stall::LogRepair => format!(
             "Start all other voters. The node then gets the end of its log from them. If one of them is lost or was removed, run \
@@ -348,10 +362,14 @@ fn unreachable_member(node: &NodeStatus, member: &MemberStatus, now: Timestamp) 
         None => format!("since {} became leader", node.id),
     };
     let summary = format!("{} has not answered the leader {since}.", located(member));
-    let remedy = format!(
-        "{start} If its machine or disk is lost, remove it with `bursar cluster remove {id}` and invite a new member with \
-         `bursar cluster invite`."
-    );
+    let remedy = if has_quorum(node) {
+        format!(
+            "{start} If its machine or disk is lost, remove it with `bursar cluster remove {id}` and invite a new member with \
+             `bursar cluster invite`."
+        )
+    } else {
+        format!("{start} If too many voters are lost for good, see `bursar authority recover --help`.")
+    };
     check(MEMBER_UNREACHABLE, Grade::Warn, summary, &remedy)
 }
 
@@ -514,6 +532,7 @@ mod tests {
         assert_eq!(checks[0].summary, format!("No quorum: 1 of 3 voters reachable, 2 needed. {consequence}"));
         let remedy = "Start authority node 2 and authority node 3, and check that the members can reach each other.";
         assert_eq!(checks[0].remedy, remedy);
+        assert!(checks.iter().all(|check| !check.remedy.contains("cluster remove")), "a removal needs a quorum: {checks:?}");
         assert_eq!(health(&node, &checks), Grade::Err);
     }
 

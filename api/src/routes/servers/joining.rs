@@ -56,7 +56,7 @@ async fn inspect(State(service): State<Service>, caller: Caller, mutation: Mutat
     }
     let connection_string = ConnectionString::decode(body.connection_string.expose())?;
     // No command is decided here, which would validate the token and the permission again.
-    let state = service.read_latest(None, call.deadline).await?;
+    let state = service.read_for_change(call.deadline).await?;
     caller.check(&state, service.now())?;
     if call.dry_run {
         let outcome = domain::Reply::unchanged(ObjectRef::Cluster);
@@ -210,7 +210,7 @@ impl Service {
         invalid: Option<Failure>,
     ) -> Result<Vec<Obstacle>, Failure> {
         let deadline = call.deadline;
-        let state = self.read_latest(None, deadline).await?;
+        let state = self.read_for_change(deadline).await?;
         let mut failures = Vec::new();
         let InspectServer { connection_string: text, destination, name } = body;
         let is_allowed = |id: &DestinationId| caller.is_allowed_at(&state, state.place_of((*id).into()));

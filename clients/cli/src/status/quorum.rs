@@ -122,6 +122,9 @@ fn failure(status: &Status, probes: &[MemberProbe], reachable: u32) -> Failure {
     let details = probes.iter().map(|probe| {
         let address = status.members.iter().find(|member| member.id == probe.id).map(|member| member.api_address.as_str());
         let answer = match (probe.reachable, probe.detail.as_deref()) {
+            (Some(true), _) if probe.repairs_log => {
+                "does not count: the end of its log was damaged, and it needs all other voters to restore that".to_owned()
+            }
             (Some(true), _) => "reachable".to_owned(),
             (_, detail) => format!("unreachable: {}", detail.unwrap_or("unknown reason")),
         };

@@ -13,7 +13,7 @@ use bursar_wire::{
     problem::code::{NO_LEADER, NO_QUORUM},
     protection::ProtectionDetails,
     query::ReadQuery,
-    status::{Check, Grade, MemberStatus, NodeRole, Status},
+    status::{Check, Grade, MemberStall, MemberStatus, NodeRole, Status},
     upgrades::UpgradeSummary,
 };
 use futures_util::{Stream, StreamExt, future::join_all, stream::FuturesUnordered};
@@ -62,6 +62,9 @@ pub(super) struct MemberProbe {
     pub revision: Option<String>,
     /// Why it is unreachable or has reported no status.
     pub detail: Option<String>,
+    /// Whether the end of its log was damaged. It does not vote until it has reached all other voters.
+    #[serde(skip)]
+    pub repairs_log: bool,
 }
 
 impl StatusReport {
@@ -148,14 +151,15 @@ impl MemberProbe {
         match reported {
             Ok(status) => Self::reachable(id, status),
             Err(ProbeError { reachable, why }) => {
-                Self { id, reachable: *reachable, role: None, revision: None, detail: Some(why.clone()) }
+                Self { id, reachable: *reachable, role: None, revision: None, detail: Some(why.clone()), repairs_log: false }
             }
         }
     }
 
     pub fn reachable(id: u64, status: &Status) -> Self {
         let (role, revision) = (Some(status.node.role), Some(status.revision.clone()));
-        Self { id, reachable: Some(true), role, revision, detail: None }
+        let repairs_log = status.members.iter().any(|member| member.id == id && member.stall == Some(MemberStall::LogRepair));
+        Self { id, reachable: Some(true), role, revision, detail: None, repairs_log }
     }
 }
 
@@ -264,9 +268,15 @@ fn reliability(status: &Status) -> impl Ord + use<> {
     (status.stale.is_none(), status.unobserved_reason.is_none(), Reverse(age_ms))
 }
 
+/// A voter that repairs its log counts only if all voters are reachable.
 pub(super) fn reachable_voters(status: &Status, probes: &[MemberProbe]) -> u32 {
-    let is_voter = |probe: &&MemberProbe| probe.reachable == Some(true) && status.node.voters.contains(&probe.id);
-    u32::try_from(probes.iter().filter(is_voter).count()).unwrap_or(u32::MAX)
+    let voters = &status.node.voters;
+    let mut reachable: Vec<_> =
+        probes.iter().filter(|probe| probe.reachable == Some(true) && voters.contains(&probe.id)).collect();
+    if reachable.len() < voters.len() {
+        reachable.retain(|probe| !probe.repairs_log);
+    }
+    u32::try_from(reachable.len()).unwrap_or(u32::MAX)
 }
 
 fn unreachable_leader(status: &Status, probes: &[MemberProbe]) -> Option<u64> {
