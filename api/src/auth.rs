@@ -2,6 +2,7 @@
 
 pub(crate) mod authentication;
 mod network_shares;
+pub(crate) mod other_end;
 pub(crate) mod passwords;
 pub(crate) mod refusals;
 pub(crate) mod route_permissions;

@@ -12,7 +12,7 @@ use bursar_domain::{self as domain, Cursor, Record};
 use bursar_wire::{
     history::{HistoryPage, HistoryQuery},
     query::{CurrentQuery, EventsQuery, ListQuery},
-    timeline::{TimelineEntry, TimelinePage, TimelineQuery},
+    timeline::{TimelinePage, TimelineQuery},
 };
 use utoipa_axum::{router::OpenApiRouter, routes};
 
@@ -74,9 +74,7 @@ async fn timeline(
     let revisions: Vec<_> = records.iter().map(|record| record.revision).collect();
     let formers = service.read_index(move |index| index.former_values(&revisions)).await?.unwrap_or_default();
     let lines = service.lines(caller, &state);
-    let entry = |record: &Record| {
-        lines.with_wording(record, |wording| TimelineEntry::of(&state, record, formers.get(&record.revision), wording))
-    };
+    let entry = |record: &Record| lines.entry(record, formers.get(&record.revision));
     Ok(response::json(&state, &TimelinePage { entries: records.iter().map(entry).collect(), next_until }))
 }
 

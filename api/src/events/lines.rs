@@ -1,9 +1,12 @@
 //! Events as a caller reads them: with the names that their objects had then, as far as the caller may see these objects.
 
-use bursar_domain::{ObjectRef, Permission, Place, Record, Rights, State, Wording, label::FormerLabels};
-use bursar_wire::events::EventLine;
+use bursar_domain::{Event, ObjectRef, Permission, Place, Record, Rights, State, Wording, label::FormerLabels};
+use bursar_wire::{events::EventLine, timeline::TimelineEntry};
 
-use crate::{api::Service, auth::authentication::Caller};
+use crate::{
+    api::Service,
+    auth::{authentication::Caller, other_end},
+};
 
 pub(super) struct Lines<'s> {
     latest: &'s State,
@@ -31,14 +34,24 @@ impl Lines<'_> {
     }
 
     pub(super) fn of(&self, record: &Record) -> EventLine {
-        self.with_wording(record, |wording| EventLine::for_people(self.latest, record, wording))
+        let mut line = self.with_wording(record, |wording| EventLine::for_people(self.latest, record, wording));
+        other_end::hide_in_event(&mut line, record, self.latest, |object| self.may_read(object));
+        line
     }
 
-    pub(super) fn with_wording<T>(&self, record: &Record, write: impl FnOnce(&Wording<'_>) -> T) -> T {
-        let is_visible = |object: ObjectRef| {
-            let may_read = |rights: &Rights<'_>| rights.allows(Permission::EventRead, self.latest.place_of(object));
-            object == record.event.subject() || self.limits.as_ref().is_none_or(may_read)
-        };
+    /// `former` is the event of an edit with the values that it has replaced.
+    pub(super) fn entry(&self, record: &Record, former: Option<&Event>) -> TimelineEntry {
+        let mut entry = self.with_wording(record, |wording| TimelineEntry::of(self.latest, record, former, wording));
+        other_end::hide_in_event(&mut entry.event, record, self.latest, |object| self.may_read(object));
+        entry
+    }
+
+    fn with_wording<T>(&self, record: &Record, write: impl FnOnce(&Wording<'_>) -> T) -> T {
+        let is_visible = |object: ObjectRef| object == record.event.subject() || self.may_read(object);
         write(&Wording::of(self.latest).at(&self.former, record.revision).limited_to(&is_visible))
+    }
+
+    fn may_read(&self, object: ObjectRef) -> bool {
+        self.limits.as_ref().is_none_or(|rights| rights.allows(Permission::EventRead, self.latest.place_of(object)))
     }
 }

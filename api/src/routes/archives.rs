@@ -28,7 +28,7 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    auth::authentication::Caller,
+    auth::{authentication::Caller, other_end},
     http::response::{self, HandlerResult},
     read::resource::{Field, ReadRequest, Resource, View},
     write::mutation::{Bodiless, Mutation},
@@ -100,7 +100,10 @@ impl Resource for Archive {
 
     fn show(&self, view: &View) -> Self::Representation {
         let shown = archives::Archive::of(view, self, view.ledger_time());
-        let limited = |mirror: ArchiveMirror| {
+        let limited = |mut mirror: ArchiveMirror| {
+            if let Some(error) = &mut mirror.error {
+                other_end::hide_in_error(error, view, self.id, |server| view.may_name(server));
+            }
             let is_visible = view.may_name(DestinationId(mirror.destination).into());
             if is_visible { mirror } else { ArchiveMirror { destination_name: None, home: None, ..mirror } }
         };

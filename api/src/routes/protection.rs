@@ -17,7 +17,7 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    auth::authentication::Caller,
+    auth::{authentication::Caller, other_end},
     http::{
         failure::Failure,
         parameters::Parameters,
@@ -46,7 +46,10 @@ async fn read(State(service): State<Service>, caller: Caller, Parameters(query):
     }
     let work = move || {
         let visible = view.visible();
-        let protection = Protection::of(&view, scope, view.ledger_time(), |row| visible.includes::<Archive>(row));
+        let mut protection = Protection::of(&view, scope, view.ledger_time(), |row| visible.includes::<Archive>(row));
+        if let Some(exposure) = &mut protection.exposure {
+            other_end::hide_in_exposure(exposure, &view, |server| visible.includes_object(server));
+        }
         let is_counted = |row: &&Archive| visible.includes::<Archive>(row) && scope.is_none_or(|it| it.contains(&view, row.home));
         let unreachable_mirrors = with_unreachable_mirror(&view).filter(is_counted).count() as u64;
         Ok(response::json(&view, &ProtectionDetails { protection, unreachable_mirrors }))

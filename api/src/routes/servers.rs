@@ -22,7 +22,7 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    auth::{authentication::Caller, visibility::Visibility},
+    auth::{authentication::Caller, other_end, visibility::Visibility},
     http::{
         parameters::Id,
         response::{self, HandlerResult},
@@ -193,9 +193,12 @@ async fn ok_to_stop(
     let visibility = Visibility::of(Caller { permission: None, ..caller }, service.authority.latest());
     let work = move || {
         let visible = visibility.within(&view);
-        let exposure = visible.has_at(Permission::StorePointRead, server.into()).then(|| {
+        let mut exposure = visible.has_at(Permission::StorePointRead, server.into()).then(|| {
             Exposure::of(&view, Scope::Server(server), view.ledger_time(), &|row: &Archive| visible.includes::<Archive>(row))
         });
+        if let Some(exposure) = &mut exposure {
+            other_end::hide_in_exposure(exposure, &view, |server| visible.includes_object(server));
+        }
         Ok(response::json(&view, &OkToStop { exposure, ..check }))
     };
     service.compute(&service.protection_scans, caller.deadline, work).await

@@ -1,12 +1,19 @@
 //! Mirrors: their settings, how they are listed, and their tickets and credentials.
 
 use axum::http::{Method, StatusCode};
-use bursar_domain::{ArchiveId, archive::Damage};
+use bursar_domain::{
+    ArchiveId, SiteId,
+    archive::Damage,
+    mirror::{self, Progress},
+};
 use serde_json::{Value, json};
 
-use crate::support::{
-    World,
-    mirrors::{MIRROR, codes},
+use crate::{
+    permissions::{SITE_OPERATOR, token_at_site},
+    support::{
+        World,
+        mirrors::{MIRROR, codes},
+    },
 };
 
 const SETTINGS: &str = "/api/v1/destinations/1/mirror";
@@ -116,6 +123,40 @@ async fn names_at_a_hidden_site_are_left_out() {
     let slower = json!({ "target": 2, "rate_bytes_per_second": 500 });
     let changed = world.request(Method::PUT, SETTINGS).bearer(&operator).body(&slower).send().await.json();
     assert_eq!((&changed["rate_bytes_per_second"], &changed["target_name"]), (&json!(500), &Value::Null));
+}
+
+#[tokio::test]
+async fn neither_site_learns_the_server_at_the_other_end() {
+    let (world, at_source) = World::mirrored(true).await;
+    // Issues the links.
+    world.carry_out_plan();
+    let at_mirror = token_at_site(&world, SITE_OPERATOR, SiteId(2));
+    let error = "bee.example:4286 (was former.example:4286): cannot connect to ark.example:4286".to_owned();
+    let behind_since = Some(world.authority.state().time());
+    let progress = Progress { caught_up: None, behind_since, error: Some(error), taken_back: None };
+    world.report_on_mirror(1, mirror::Report::Progress(progress));
+    let read_all = async |secret: &str, site: u64| {
+        let mut text = String::new();
+        let protection = format!("protection?site={site}");
+        let stop = format!("servers/{site}/ok-to-stop");
+        for path in
+            ["timeline?routine=true", "history", "archives", "archives?filter=is_mirror=true", &protection, &stop, "alerts"]
+        {
+            let response = world.request(Method::GET, &format!("/api/v1/{path}")).bearer(secret).send().await;
+            assert_eq!(response.status, StatusCode::OK, "{path}");
+            text.push_str(&response.json().to_string());
+        }
+        text
+    };
+
+    let everything = read_all(&world.token, 1).await;
+    assert!(everything.contains("bee.example:4286 (was former.example:4286)"), "{everything}");
+    for (secret, site, own, other) in [(at_source, 1, "ark.example", "bee"), (at_mirror, 2, "bee.example", "ark")] {
+        let text = read_all(&secret, site).await;
+        assert!(text.contains("archive.link_issued") && text.contains(own), "{text}");
+        let mut words = text.split(|character: char| !character.is_alphanumeric());
+        assert!(!words.any(|word| word == other || word == "former"), "{other}: {text}");
+    }
 }
 
 #[tokio::test]

@@ -27,14 +27,18 @@ pub const SITE_OPERATOR: RoleId = RoleId(3);
 
 /// Issues a service token with a role at the first site, and returns its secret.
 pub fn token_at_first_site(world: &World, role: RoleId) -> String {
-    let secret = format!("token with {role}");
+    token_at_site(world, role, SiteId(1))
+}
+
+pub fn token_at_site(world: &World, role: RoleId, site: SiteId) -> String {
+    let secret = format!("token with {role} at {site}");
     let issue = token::Command::Issue {
         name: "operator".into(),
         secret: Hash::of(secret.as_bytes()),
         expires_at: None,
         setup_secret: None,
         service: true,
-        grants: Some(vec![Grant { role, scope: Scope::Site(SiteId(1)) }]),
+        grants: Some(vec![Grant { role, scope: Scope::Site(site) }]),
     };
     world.authority.command(ADMINISTRATOR, Command::Token(issue));
     secret
