@@ -147,6 +147,20 @@ async fn full_repository_can_be_restored_and_pruned() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn rustic_cannot_initialise_a_repository_twice() {
+    let laptop = Laptop::new().await;
+    let other = laptop.raw("laptop");
+    let mut rustic = laptop.raw("laptop");
+    rustic.user_agent = "rustic";
+    assert_eq!(rustic.send("POST", "?create=true", "").await.status, 200);
+    assert_eq!(rustic.send("POST", "config", "first").await.status, 200);
+
+    let refused = rustic.send("POST", "?create=true", "").await;
+    assert!(refused.head.starts_with("HTTP/1.0 403 object_exists: the repository is already initialised"), "{refused:?}");
+    assert_eq!(other.send("POST", "?create=true", "").await.status, 200, "as the protocol demands");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn tag_and_rewrite_are_no_backups() {
     let laptop = Laptop::with_backup().await;
     let backed_up = laptop.until_repository("the backup is reported", |repository| repository.snapshots == 1).await;
@@ -196,6 +210,17 @@ async fn exposed_device_is_reported_restored_and_locked_out() {
     output("credential add laptop --access restore --out rescue --token-file desk.token");
     laptop.assert_restores("rescue");
     output("credential revoke laptop 2 --yes --token-file desk.token");
+
+    // A read does not show that the device has the files that remain valid.
+    output("credential add laptop --out operator");
+    laptop.restic("operator", "snapshots");
+    laptop.restic("laptop", "backup files");
+    laptop.until_repository("the second backup is reported", |repository| repository.snapshots == 2).await;
+    output("credential revoke laptop 1 --yes");
+    laptop.restic("operator", "snapshots");
+    assert!(output("device show laptop").contains("it has not backed up with its present credential yet"));
+    laptop.restic("operator", "backup files");
+    until("the device is back", async || output("device list").contains("single copy").then_some(())).await;
 
     assert!(output("device deactivate laptop --dry-run").contains("stay readable with 1 credential"));
     let revoked = output("device revoke-secret laptop");

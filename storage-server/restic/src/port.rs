@@ -10,10 +10,12 @@ use std::{
 };
 
 use async_trait::async_trait;
-use bursar_archives::{Repositories, Visit};
+use bursar_archives::{Contents, Repositories, Visit};
 use bursar_domain::RepositoryName;
 use bursar_net::{Activity, Connection, ConnectionHandler, ConnectionLimits, PeerPort};
-use bursar_protocol::{ArchiveRefusalCode as Code, RepositoryRequest, RepositorySecret};
+use bursar_protocol::{
+    ArchiveRefusal, ArchiveRefusalCode as Code, ObjectKey, RepositoryOperation, RepositoryRequest, RepositorySecret,
+};
 use hyper::{
     Method, Request, Response, body::Incoming, header::HOST, http::request::Parts, server::conn::http1, service::service_fn,
 };
@@ -121,7 +123,7 @@ impl Client {
         };
         // Only now can the connection no longer be evicted.
         let work = self.activity.work();
-        let executed = self.repositories.execute_since(arrived, &parsed.request, &mut body).await;
+        let executed = self.execute(arrived, &parsed, &mut body).await;
         body.discard(DISCARDED_BYTES_MAX).await;
         if executed.is_ok() && !self.is_visit_recorded.swap(true, Relaxed) {
             self.record_visit(&head, &parsed.request);
@@ -136,6 +138,20 @@ impl Client {
                 response::refusal(&refusal.into())
             }
         }
+    }
+
+    async fn execute(&self, arrived: Instant, parsed: &Parsed, body: &mut RequestBody) -> Result<Contents, ArchiveRefusal> {
+        // rustic takes any failed `HEAD config` for an absent repository. It would then add a key with the same password and another
+        // master key, and a client that tries this key first could no longer open the repository.
+        if parsed.is_init_by_rustic {
+            let stat = RepositoryRequest { operation: RepositoryOperation::Stat(ObjectKey::CONFIG), ..parsed.request.clone() };
+            match self.repositories.execute_since(arrived, &stat, body).await {
+                Ok(_) => return Err(Code::ObjectExists.because("the repository is already initialised")),
+                Err(refusal) if refusal.code == Code::ObjectNotFound => {}
+                Err(refusal) => return Err(refusal),
+            }
+        }
+        self.repositories.execute_since(arrived, &parsed.request, body).await
     }
 
     /// `None` unless the request is a health check. It needs no credential.

@@ -4,7 +4,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use bursar_protocol::{ByteRange, ObjectKey, ObjectKind, RepositoryOperation, RepositoryRequest, RepositorySecret};
 use hyper::{
     HeaderMap, Method, StatusCode,
-    header::{ACCEPT, AUTHORIZATION, RANGE},
+    header::{ACCEPT, AUTHORIZATION, RANGE, USER_AGENT},
     http::request::Parts,
 };
 
@@ -17,6 +17,8 @@ pub(crate) struct Parsed {
     pub(crate) has_range: bool,
     /// Whether a listing has sizes, as in version 2 of the protocol.
     pub(crate) wants_sizes: bool,
+    /// Whether rustic is about to initialise the repository.
+    pub(crate) is_init_by_rustic: bool,
 }
 
 /// No mistake gets `404 Not Found`: restic takes that for an empty directory, and scripts for a repository to create.
@@ -62,7 +64,10 @@ pub(crate) fn parse(head: &Parts, body_size: Option<u64>) -> Result<Parsed, Refu
         .ok_or_else(|| Refused::new(StatusCode::METHOD_NOT_ALLOWED, "invalid_request", "the path does not have this method"))?;
     let wants_sizes =
         head.headers.get_all(ACCEPT).iter().any(|value| value.to_str().is_ok_and(|text| text.contains(LISTING_WITH_SIZES)));
-    Ok(Parsed { request: RepositoryRequest { repository, secret, operation }, has_range: range.is_some(), wants_sizes })
+    let is_rustic = head.headers.get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"rustic"));
+    let is_init_by_rustic = is_rustic && operation == RepositoryOperation::Check;
+    let request = RepositoryRequest { repository, secret, operation };
+    Ok(Parsed { request, has_range: range.is_some(), wants_sizes, is_init_by_rustic })
 }
 
 /// The password of HTTP Basic. The user is only a label.

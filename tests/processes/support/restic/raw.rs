@@ -15,6 +15,7 @@ pub struct Raw {
     path: String,
     authorization: String,
     ca_certificates: String,
+    pub user_agent: &'static str,
 }
 
 /// A request on a connection of its own.
@@ -39,6 +40,7 @@ impl Laptop {
             path: path.into(),
             authorization: STANDARD.encode(user_and_secret),
             ca_certificates: fs::read_to_string(self.path("laptop/ca.crt")).expect("the certificates"),
+            user_agent: "test",
         }
     }
 }
@@ -55,11 +57,10 @@ impl Raw {
         let connector = TlsTransport::new(Arc::new(SystemClock)).connect_as_device(&self.ca_certificates).expect("a CA");
         let connect = async || connector.connect_to_any(TcpNetwork.connect(&address).await.ok()?).await.ok();
         let (stream, _) = until("the server listens", connect).await;
-        let Self { path: repository, authorization, .. } = self;
+        let Self { path: repository, authorization, user_agent, .. } = self;
         let mut request = Request(stream);
-        let head =
-            format!("{method} /{repository}{path} HTTP/1.0\r\nAuthorization: Basic {authorization}\r\nContent-Length: {bytes}");
-        request.write(&format!("{head}\r\n\r\n")).await;
+        let headers = format!("Authorization: Basic {authorization}\r\nUser-Agent: {user_agent}\r\nContent-Length: {bytes}");
+        request.write(&format!("{method} /{repository}{path} HTTP/1.0\r\n{headers}\r\n\r\n")).await;
         request
     }
 
