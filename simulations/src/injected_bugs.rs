@@ -95,6 +95,8 @@ pub const INJECTED_BUGS: &[InjectedBug] = &[
     bug("user-role-keeps-a-permission", "a permission that a role has lost allows no read"),
     bug("archive-false-damage", "an intact object is not reported as damaged"),
     bug("false-disk-alert", "an alert has a cause"),
+    bug("archive-restic-offline-home-hidden", "a device that cannot back up is shown so"),
+    bug("sequel-damage-hidden", "a device whose last backup does not restore is shown so"),
 ];
 
 const fn bug(name: &'static str, breaks: &'static str) -> InjectedBug {

@@ -160,6 +160,11 @@ impl Workload {
         std::mem::take(&mut *self.shared.claims())
     }
 
+    /// The next check of the invariants fails.
+    pub(crate) fn report(&self, invariant: &str, detail: impl fmt::Display) {
+        self.shared.report(invariant, detail);
+    }
+
     /// Returns the codes of the problems received since the last call. An operation can consist of several requests.
     pub(crate) fn take_problem_codes(&self) -> BTreeSet<String> {
         std::mem::take(&mut *self.shared.problem_codes())

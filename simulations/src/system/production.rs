@@ -5,6 +5,7 @@ mod attempts;
 mod emergencies;
 mod mirrors;
 mod notifications;
+mod protection;
 mod sequels;
 mod tolerance;
 mod upgrades;
@@ -409,9 +410,11 @@ impl SystemUnderTest for Production {
             self.recover_archives(simulation).await?;
             self.wait_for_moves(simulation).await?;
             self.check_repositories(simulation).await?;
-            self.check_protection(simulation).await?;
-            // The mirrors must get its backups too.
-            self.wait_for_moves(simulation).await?;
+            if simulation.plan.has_repositories() {
+                self.check_protection(simulation).await?;
+                // The mirrors must get its backups too.
+                self.wait_for_moves(simulation).await?;
+            }
         } else {
             self.check_protection(simulation).await?;
             self.pause_upgrade(simulation).await?;

@@ -10,6 +10,7 @@ use std::{
 
 use async_trait::async_trait;
 use bursar_domain::{
+    ChannelId,
     notification::{AttemptDetails, AttemptResult, RecipientResult},
     text::Email,
 };
@@ -27,8 +28,6 @@ use crate::{
     trace::Trace,
 };
 
-/// In the keys of weekly reports. They do not pass through the outbox, and each attempt has the figures of its time.
-pub const REPORT_KEY: &str = "-report-";
 /// The secrets without which the receivers accept no message.
 pub const MAIL_PASSWORD: &str = "Qm7xVt2LpZ9cRw4HnK8sYd3F";
 pub const WEBHOOK_URL: &str = "https://webhook.invalid/Xc4hWn8EyB2rKd6UgA1vTm5S";
@@ -95,6 +94,15 @@ pub struct Attempts {
     pub refused: BTreeSet<String>,
     /// The first attempt whose content differs from an earlier one with its key.
     pub conflict: Option<String>,
+    /// The channels that have tried to send a weekly report, each with the recipients that one has reached. Reports do not pass
+    /// through the outbox, and each attempt has the figures of its time.
+    pub reports: BTreeMap<ChannelId, BTreeSet<String>>,
+}
+
+/// The channel whose weekly report has this key.
+fn reporting_channel(key: &str) -> Option<ChannelId> {
+    let (_, rest) = key.split_once("-report-")?;
+    rest.split('-').next()?.parse().ok().map(ChannelId)
 }
 
 impl Receivers {
@@ -133,9 +141,16 @@ impl Receivers {
         let has_arrived = matches!(effect, None | Some(ChannelFaultEffect::Unanswered | ChannelFaultEffect::Slow))
             || (effect == Some(ChannelFaultEffect::Deferred) && !accepted.is_empty());
         let attempts = &mut self.state().attempts;
-        let first = attempts.contents.entry(key.to_owned()).or_insert_with(|| content.to_owned());
-        if first.as_str() != content && !key.contains(REPORT_KEY) && attempts.conflict.is_none() {
-            attempts.conflict = Some(format!("the key {key} was sent with {first:?}, and later with {content:?}"));
+        if let Some(channel) = reporting_channel(key) {
+            let reached = attempts.reports.entry(channel).or_default();
+            if has_arrived {
+                reached.extend(accepted.iter().map(|address| (*address).clone()));
+            }
+        } else {
+            let first = attempts.contents.entry(key.to_owned()).or_insert_with(|| content.to_owned());
+            if first.as_str() != content && attempts.conflict.is_none() {
+                attempts.conflict = Some(format!("the key {key} was sent with {first:?}, and later with {content:?}"));
+            }
         }
         if let Some(effect) = effect {
             self.trace.record("channel", format_args!("{receiver:?} {key} {effect:?}"));

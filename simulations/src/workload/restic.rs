@@ -36,6 +36,14 @@ const LARGE_PACK_BYTES: u64 = 34 << 10;
 
 type Attempt<T = ()> = Result<T, OperationOutcome>;
 
+/// What a device tries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Trial {
+    BackupAndRestore,
+    /// It changes nothing, so a sequel can continue as without it.
+    Restore,
+}
+
 impl Worker {
     /// Starts a command.
     fn restic(&mut self, repository: usize, choice: u32) -> Attempt<Backend<'_>> {
@@ -47,27 +55,42 @@ impl Worker {
     /// Runs a command of restic on the repository of this client, with its lock. `choice` decides all that is random. A check with the
     /// choice 0 reads all packs.
     pub(super) async fn run_restic(&mut self, action: Action, choice: u32) -> Attempt {
-        let mut restic = self.restic((self.number % REPOSITORIES) as usize, choice)?;
-        restic.open_repository(action).await?;
-        let is_exclusive = action == Action::Prune;
-        let lock = restic.create(ObjectKind::Locks, BTreeSet::new(), 0);
-        restic.model(|model| model.request_lock(lock, is_exclusive));
-        let result = async {
-            restic.lock(lock).await?;
-            match action {
-                Action::Prune => restic.forget_and_prune().await,
-                Action::CheckRepository => restic.check(choice == 0).await,
-                _ => restic.back_up().await,
+        self.restic((self.number % REPOSITORIES) as usize, choice)?.run(action, choice).await
+    }
+
+    /// Finds out within minutes whether a device can do something. No prune may run meanwhile.
+    pub(crate) async fn try_device(&mut self, repository: usize, trial: Trial, choice: u32) -> OperationOutcome {
+        let tried = async {
+            let mut restic = self.restic(repository, choice)?.impatient();
+            if trial == Trial::BackupAndRestore {
+                restic.run(Action::BackUp, choice).await?;
             }
+            restic.restore_last_backup().await
         };
-        let result = result.await;
-        restic.model(|model| model.release_lock(lock));
-        let _stale_if_it_stays = restic.delete(lock).await;
-        result
+        OperationOutcome::of_result(tried.await)
     }
 }
 
 impl Backend<'_> {
+    async fn run(&mut self, action: Action, choice: u32) -> Attempt {
+        self.open_repository(action).await?;
+        let is_exclusive = action == Action::Prune;
+        let lock = self.create(ObjectKind::Locks, BTreeSet::new(), 0);
+        self.model(|model| model.request_lock(lock, is_exclusive));
+        let result = async {
+            self.lock(lock).await?;
+            match action {
+                Action::Prune => self.forget_and_prune().await,
+                Action::CheckRepository => self.check(choice == 0).await,
+                _ => self.back_up().await,
+            }
+        };
+        let result = result.await;
+        self.model(|model| model.release_lock(lock));
+        let _stale_if_it_stays = self.delete(lock).await;
+        result
+    }
+
     /// The first backup creates the repository, and some later commands read its key or its configuration. Unlike restic, a command
     /// continues without them, for instance after a rollback to the very beginning.
     async fn open_repository(&mut self, action: Action) -> Attempt {
@@ -165,6 +188,23 @@ impl Backend<'_> {
             let exists = if reads_all { self.read(pack, None).await? } else { self.inspect(pack).await? };
             if !exists {
                 self.report_unless_rolled_back(format!("a snapshot uses {pack}, which is not found"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Like `restic restore latest --no-lock`: reads the newest snapshot, the indexes, and the packs of the snapshot.
+    async fn restore_last_backup(&mut self) -> Attempt {
+        let refused = |code: &str| OperationOutcome::Refused(code.to_owned());
+        let snapshot = self.snapshots().await?.pop().ok_or_else(|| refused("no_snapshot"))?;
+        let indexes = self.list(ObjectKind::Index).await?;
+        let packs = self.packs_of([&snapshot]);
+        if !packs.is_subset(&self.packs_of(&indexes)) {
+            return Err(refused("not_indexed"));
+        }
+        for key in [snapshot].into_iter().chain(indexes).chain(packs) {
+            if !self.read(key, None).await? {
+                return Err(refused("object_not_found"));
             }
         }
         Ok(())

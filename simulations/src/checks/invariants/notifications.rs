@@ -3,19 +3,22 @@
 //!
 //! Which alerts are due is computed without the planner of the production code, and without the notes that it keeps in channels.
 //! Reminders, and the messages about alerts that flap or worsen, are checked only once they are in the outbox.
+//!
+//! A weekly report is sent only if a channel has asked for it, counts as sent only if each recipient has got one, and is sent in the end.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bursar_domain::{
-    AlertId, ChannelId, Event, NotificationId, ObjectRef, Record, State, Timestamp,
+    AlertId, ChannelId, Event, Level, NotificationId, ObjectRef, Record, State, Timestamp,
     alert::{Alert, Condition, Kind},
     alert_settings,
-    channel::{self, Channel, WeeklyReport},
+    archive::DAY_MS,
+    channel::{self, Channel},
     notification::{self, AttemptResult, Status, Topic},
 };
 
 use super::{InvariantViolation, Journals, broken};
-use crate::system::receivers::{Attempts, REPORT_KEY};
+use crate::system::receivers::{Attempts, RECIPIENTS};
 
 const NAME: &str = "notifications-arrive";
 
@@ -29,12 +32,15 @@ pub struct Notifications {
     former_keys: BTreeSet<String>,
     /// The time and the topic of the last message about each alert.
     last_messages: BTreeMap<(ChannelId, AlertId), (Timestamp, Topic)>,
+    /// The channels that have ever asked for the weekly report.
+    reporting: BTreeSet<ChannelId>,
 }
 
 impl Notifications {
     /// Starts again with the first record.
     pub(super) fn rewound(self) -> Self {
-        Self { former_keys: self.former_keys.into_iter().chain(self.keys.into_values()).collect(), ..Self::default() }
+        let former_keys = self.former_keys.into_iter().chain(self.keys.into_values()).collect();
+        Self { former_keys, reporting: self.reporting, ..Self::default() }
     }
 
     pub(super) fn check_new(&mut self, journals: &Journals, attempts: &Attempts) -> Result<(), InvariantViolation> {
@@ -49,12 +55,23 @@ impl Notifications {
     }
 
     fn check_record(&mut self, record: &Record, attempts: &Attempts) -> Result<(), String> {
-        if let Event::Channel(channel::Event::ReportSent { channel }) = record.event
-            && !attempts.arrived.iter().chain(&attempts.refused).any(|key| key.contains(&format!("{REPORT_KEY}{}-", channel.0)))
-        {
-            return Err(format!("revision {} records a weekly report that no receiver has got", record.revision));
+        match &record.event {
+            Event::Notification(event) => return self.check_message(record, event, attempts),
+            Event::Channel(channel::Event::WeeklyReportSet { channel, enabled: true }) => {
+                self.reporting.insert(*channel);
+            }
+            Event::Channel(channel::Event::ReportSent { channel }) => {
+                let has_report = |address: &str| attempts.reports.get(channel).is_some_and(|reached| reached.contains(address));
+                if let Some(address) = RECIPIENTS.into_iter().find(|address| !has_report(address)) {
+                    return Err(format!("revision {} records a weekly report that {address} has not got", record.revision));
+                }
+            }
+            _ => {}
         }
-        let Event::Notification(event) = &record.event else { return Ok(()) };
+        Ok(())
+    }
+
+    fn check_message(&mut self, record: &Record, event: &notification::Event, attempts: &Attempts) -> Result<(), String> {
         let revision = record.revision;
         match event {
             notification::Event::Enqueued { notification, key, message } => {
@@ -84,8 +101,11 @@ impl Notifications {
     /// Checks a fleet that had a leader and working channels for some time. `now` is the correct time.
     pub(super) fn check_final(&self, state: &State, attempts: &Attempts, now: Timestamp) -> Result<(), InvariantViolation> {
         let was_enqueued = |sent: &String| self.keys.values().chain(&self.former_keys).any(|key| key == sent);
-        if let Some(key) = attempts.contents.keys().find(|sent| !was_enqueued(sent) && !sent.contains(REPORT_KEY)) {
+        if let Some(key) = attempts.contents.keys().find(|sent| !was_enqueued(sent)) {
             return Err(broken(NAME, format!("a message with the key {key} was sent, but never enqueued")));
+        }
+        if let Some(channel) = attempts.reports.keys().find(|channel| !self.reporting.contains(channel)) {
+            return Err(broken(NAME, format!("{channel} has sent a weekly report, but never asked for one")));
         }
         // The receivers refuse no single recipient, so all must have got a mail, unless the rest of it was refused.
         let delivered = state.notifications().iter().filter(|row| row.status == Status::Delivered && !row.settled.is_empty());
@@ -102,10 +122,10 @@ impl Notifications {
                 let detail = format!("{} of {} is pending after {attempts} attempts, failure: {failure:?}", row.id, channel.id);
                 return Err(broken(NAME, detail));
             }
-            let is_overdue =
-                |report: &&WeeklyReport| report.sent_at.is_none() && report.failure.as_ref().is_none_or(|it| it.retry_at < now);
-            if let Some(report) = channel.weekly_report.as_ref().filter(is_overdue) {
-                return Err(broken(NAME, format!("the first weekly report of {} is not sent: {:?}", channel.id, report.failure)));
+            if let Some(report) = &channel.weekly_report
+                && report.sent_at.is_none_or(|sent_at| now.since_ms(sent_at) > 7 * DAY_MS)
+            {
+                return Err(broken(NAME, format!("{} has sent no report in the last week: {report:?}", channel.id)));
             }
             if let Some(alert) = state.alerts().iter().find(|alert| self.is_due(state, channel, alert, now)) {
                 let last = self.last_messages.get(&(channel.id, alert.id));
@@ -119,7 +139,8 @@ impl Notifications {
     fn is_due(&self, state: &State, channel: &Channel, alert: &Alert, now: Timestamp) -> bool {
         let settings = alert_settings::of(state, alert.kind);
         let is_about_channel = alert.kind == Kind::ChannelFailing && alert.subject == ObjectRef::from(channel.id);
-        if is_about_channel || !settings.notifies(channel.endpoint.medium()) {
+        let is_switched_off = !settings.notifies(channel.endpoint.medium());
+        if is_about_channel || (is_switched_off && state.level() < Level::SEVENTH) {
             return false;
         }
         let since = alert.condition.since().max(alert.uncovered_at.unwrap_or_default());
@@ -138,6 +159,6 @@ impl Notifications {
         };
         let is_silenced =
             alert.inhibited_by.is_some() || alert.acknowledgement.is_some() || alert.mute.is_some_and(|mute| mute.until > until);
-        !is_silenced && until.since_ms(since) >= settings.delay_ms
+        !is_switched_off && !is_silenced && until.since_ms(since) >= settings.delay_ms
     }
 }

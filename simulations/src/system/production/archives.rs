@@ -8,7 +8,6 @@ use bursar_domain::State;
 use bursar_domain::archive::Location;
 use bursar_domain::archive_move::{Cleanup, Stage};
 use bursar_net::Volumes;
-use bursar_wire::device_protection::ProtectionState;
 use tokio::time::Instant;
 
 use super::{POLL_INTERVAL, Production, carry_out};
@@ -25,8 +24,6 @@ use crate::workload::OperationOutcome;
 pub(super) const FINISHED_WITHIN: Duration = Duration::from_secs(900);
 /// The time that an operator gives the fleet to repair damage by itself.
 const VERIFIED_AFTER: Duration = Duration::from_secs(30);
-/// The time in which a device that cannot back up must be shown so.
-const SHOWN_WITHIN: Duration = Duration::from_secs(60);
 
 impl Production {
     /// Sets quotas and short periods, and enrolls the devices.
@@ -80,32 +77,6 @@ impl Production {
                     let detail = format_args!("without faults, the check of repository {client} is {outcome}");
                     return Err(InvariantViolation::new("repositories-serve", detail));
                 }
-            }
-        }
-        Ok(())
-    }
-
-    /// `protection-is-true`: within a minute, the state of each device agrees with the outcome of its backups. Machines can be down.
-    pub(super) async fn check_protection(&self, simulation: &Simulation) -> Result<(), InvariantViolation> {
-        let repositories = self.workload().backups().repositories.len();
-        for client in (0..).take(repositories) {
-            let deadline = Instant::now() + SHOWN_WITHIN;
-            for subject in 1.. {
-                let worker = self.worker(client);
-                worker.lock().await.distribute_ca().await;
-                let backup = Operation { at_ms: simulation.plan.duration_ms, client, action: Action::BackUp, subject };
-                let outcome = self.checking(simulation, carry_out(&worker, simulation, backup)).await?;
-                let operator = self.special_worker(simulation, REPOSITORY_OPERATOR);
-                let read = async { operator.lock().await.shown_protection(client as usize).await };
-                let shown = self.checking(simulation, read).await?;
-                if shown.as_ref().is_some_and(|shown| agrees(shown.state, &outcome)) {
-                    break;
-                }
-                if Instant::now() >= deadline {
-                    let detail = format_args!("the backup of repository {client} is {outcome}, but its device has {shown:?}");
-                    return Err(InvariantViolation::new("protection-is-true", detail));
-                }
-                self.check_during(simulation, SHOWN_WITHIN / 20).await?;
             }
         }
         Ok(())
@@ -196,9 +167,4 @@ pub(super) fn damage_file(
         Accident::FlippedBit => disks.flip_bit(&directory.join(file), bit),
         Accident::VanishedFile => disks.volumes().open(&directory)?.remove(file),
     }
-}
-
-/// A device that is damaged or locked out can still make some backups, for instance small ones below its quota.
-fn agrees(shown: ProtectionState, backup: &OperationOutcome) -> bool {
-    if *backup == OperationOutcome::Done { shown != ProtectionState::Unreachable } else { shown <= ProtectionState::LockedOut }
 }

@@ -11,7 +11,7 @@ use ring::digest::{SHA256, digest};
 
 use super::acknowledged::{Object, Repository};
 use super::bounds::{Bounds, Expected, Keys};
-use super::transport::{Call, Delivered, Failure, Transport};
+use super::transport::{Call, Delivered, Failure, Patience, Transport};
 use super::{Attempt, Credential, REPOSITORIES};
 use crate::checks::exemptions::Cause;
 use crate::runtime::random::RandomStream;
@@ -37,6 +37,7 @@ impl<'w> Backend<'w> {
             secrets: &worker.shared.secrets,
             credential: model.credential.clone()?,
             is_current: (worker.number / REPOSITORIES).is_multiple_of(2),
+            patience: Patience::OF_RESTIC,
         };
         Some(Self { shared: &worker.shared, transport, repository, past: None, era: model.rollbacks.len(), rng })
     }
@@ -46,6 +47,11 @@ impl<'w> Backend<'w> {
         self.transport.credential = credential;
         self.transport.is_current = false;
         Self { past, ..self }
+    }
+
+    pub const fn impatient(mut self) -> Self {
+        self.transport.patience = Patience::SHORT;
+        self
     }
 
     pub fn model<T>(&self, work: impl FnOnce(&mut Repository) -> T) -> T {

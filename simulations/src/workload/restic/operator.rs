@@ -105,6 +105,15 @@ impl Worker {
         devices.items.into_iter().next()?.protection
     }
 
+    /// The model's prunes keep so few snapshots that most are mass deletions.
+    pub(crate) async fn accept_mass_deletion(&mut self, number: usize) {
+        let cause = self.shown_protection(number).await.and_then(|shown| shown.cause);
+        if cause.is_some_and(|cause| cause.code == "mass_deletion") {
+            let archive = self.shared.backups().repositories[number].archive.0;
+            let _optional = self.act(&format!("archives/{archive}/accept-deletions")).await;
+        }
+    }
+
     pub(crate) async fn is_listed_as_locked_out(&self, number: usize) -> bool {
         let query = ListQuery { filter: Some("kind=devices_locked_out".into()), ..ListQuery::default() };
         let Ok(alerts) = self.client.page::<Alert>("alerts", &query).await else { return false };

@@ -15,12 +15,24 @@ use crate::runtime::random::RandomStream;
 use crate::system::fleet::ClientFactory;
 use crate::workload::OperationOutcome;
 
-const ATTEMPTS: u32 = 5;
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(100);
-/// restic gives up a request without progress after this time.
-const STUCK_AFTER: Duration = Duration::from_secs(300);
+const DOUBLINGS_MAX: u32 = 4;
 /// A quarter of the connections break within this time, unless their request has ended.
 const BREAKS_WITHIN_MS: u64 = 1_500;
+
+/// How long a client tries one request.
+#[derive(Clone, Copy)]
+pub(super) struct Patience {
+    attempts: u32,
+    /// An attempt without progress is given up after this time.
+    stuck_after: Duration,
+}
+
+impl Patience {
+    pub const OF_RESTIC: Self = Self { attempts: 5, stuck_after: Duration::from_secs(300) };
+    /// For a judge, which must not wait for minutes at each server that hangs.
+    pub const SHORT: Self = Self { attempts: 10, stuck_after: Duration::from_secs(8) };
+}
 
 pub(super) struct Transport<'w> {
     pub clients: &'w ClientFactory,
@@ -28,6 +40,7 @@ pub(super) struct Transport<'w> {
     pub credential: Credential,
     /// Whether it behaves like restic 0.18, or else like 0.14.
     pub is_current: bool,
+    pub patience: Patience,
 }
 
 pub(super) struct Call {
@@ -89,15 +102,15 @@ impl Transport<'_> {
                 let _ignored = self.send(&Call::new(Method::DELETE, &call.path), breaks, rng).await;
             }
             attempt += 1;
-            if attempt == ATTEMPTS || (self.is_current && failure.is_refusal()) {
+            if attempt == self.patience.attempts || (self.is_current && failure.is_refusal()) {
                 return Err(failure);
             }
-            sleep(FIRST_RETRY_DELAY * 2_u32.pow(attempt)).await;
+            sleep(FIRST_RETRY_DELAY * 2_u32.pow(attempt.min(DOUBLINGS_MAX))).await;
         }
     }
 
     pub async fn send(&self, call: &Call, breaks: bool, rng: &mut RandomStream) -> Result<Response<Bytes>, Failure> {
-        let lifetime = if breaks { Duration::from_millis(rng.below(BREAKS_WITHIN_MS)) } else { STUCK_AFTER };
+        let lifetime = if breaks { Duration::from_millis(rng.below(BREAKS_WITHIN_MS)) } else { self.patience.stuck_after };
         let mut request = self.credential.request(call.method.clone(), &call.path, call.body.clone());
         if let Some(Range { start, end }) = call.range {
             request.headers_mut().insert(RANGE, format!("bytes={start}-{}", end - 1).parse().expect("a valid header"));

@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use super::backend::Backend;
 use super::bounds::Keys;
 use super::operator::{RETRY_DELAY, is_expired, request_for};
-use super::transport::{Call, Transport};
+use super::transport::{Call, Patience, Transport};
 use super::{Attempt, Credential, REPOSITORIES};
 use crate::runtime::random::RandomStreams;
 use crate::workload::{DESTINATION, OperationOutcome, Worker};
@@ -99,7 +99,13 @@ impl Worker {
 
     /// `choice` selects the server.
     pub(in crate::workload) async fn try_credential(&self, credential: Credential, choice: u32) -> OperationOutcome {
-        let transport = Transport { clients: &self.clients, secrets: &self.shared.secrets, credential, is_current: true };
+        let transport = Transport {
+            clients: &self.clients,
+            secrets: &self.shared.secrets,
+            credential,
+            is_current: true,
+            patience: Patience::OF_RESTIC,
+        };
         let mut rng = RandomStreams::of_seed(choice.into()).stream("revoked");
         match transport.send(&Call::new(Method::GET, "snapshots/"), false, &mut rng).await {
             Ok(_) => OperationOutcome::Done,

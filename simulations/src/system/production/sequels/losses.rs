@@ -8,6 +8,7 @@ use super::{Attempt, NO_TARGET, Operator, one_of};
 use crate::checks::invariants::{StoredFile, directory_of_copy};
 use crate::plan::{Action, FaultKind, Knobs};
 use crate::workload::OperationOutcome;
+use crate::workload::restic::Trial;
 
 impl Operator<'_> {
     /// A repository that has no other copy, and that takes backups of any size.
@@ -52,6 +53,7 @@ impl Operator<'_> {
         location.host.revive(&location.process);
         self.until_alert("archive_damaged").await?;
         drop(active_fault);
+        self.system.judge_device(self.simulation, number, Trial::Restore).await;
 
         self.post(&format!("{path}/accept-loss"), json!({})).await?;
         self.until_field(&path, "/damage/code", "needs_index_repair").await?;
@@ -63,6 +65,8 @@ impl Operator<'_> {
             return Err("the repository counts as healed before a backup".into());
         }
         self.until("the device backs up again", async || Ok(succeeds(Action::BackUp).await)).await?;
-        self.until("the repository has healed", async || Ok(self.get(&path).await?["damage"].is_null())).await
+        self.until("the repository has healed", async || Ok(self.get(&path).await?["damage"].is_null())).await?;
+        self.system.judge_device(self.simulation, number, Trial::Restore).await;
+        Ok(())
     }
 }

@@ -30,7 +30,7 @@ use crate::plan::clients::{REPOSITORY_OPERATOR, RESTIC_CLIENTS};
 use crate::plan::{Action, Fault, FaultKind, Operation, Side};
 use crate::system::production::archives::FINISHED_WITHIN;
 use crate::system::production::{CONVERGENCE, carry_out};
-use crate::workload::restic::REPOSITORIES;
+use crate::workload::restic::{REPOSITORIES, Trial};
 use crate::workload::{DESTINATION, OperationOutcome};
 
 /// The clients repeat this much of their work in the plan.
@@ -152,6 +152,10 @@ impl Operator<'_> {
         let _active_faults: Vec<_> = hosts.iter().map(|host| begin(host.name())).collect();
         let is_online = |id| self.state().servers().get(id).is_some_and(|row| row.condition == server::Condition::Online);
         self.until("the site is offline", async || Ok(!servers().any(|row| is_online(row.id)))).await?;
+        let repositories = self.system.workload().backups().repositories.len();
+        for number in 0..repositories {
+            self.system.judge_device(self.simulation, number, Trial::Restore).await;
+        }
 
         let lost = self.remainders(|_| true);
         for remainder in &lost {
