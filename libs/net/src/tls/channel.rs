@@ -8,14 +8,17 @@ use std::{io, sync::Arc};
 use async_trait::async_trait;
 use rustls::{
     ClientConfig, ServerConfig,
+    crypto::CryptoProvider,
     pki_types::{CertificateDer, ServerName},
+    server::ClientHello,
 };
+use tokio_rustls::LazyConfigAcceptor;
 
 use super::{
     CertificateError, Credentials, Fingerprint, NodeKey, PublicKey, SelfSignedCertificate,
     configuration::{
-        any_peer_client, data_server, device_clients, https_server, joining_client, peer_client, peer_server, self_signed_client,
-        self_signed_server,
+        ALL_GROUPS, FAST_GROUPS, any_peer_client, data_server, device_clients, https_server, joining_client, peer_client,
+        peer_server, provider_for_proxies, self_signed_client, self_signed_server,
     },
     credentials::{CertificateFacts, certificates_from_pem},
     plaintext::refuse_http,
@@ -68,7 +71,9 @@ pub struct VerifiedIdentity {
 
 /// TLS for a port.
 pub struct TlsAcceptor {
-    acceptor: tokio_rustls::TlsAcceptor,
+    config: Arc<ServerConfig>,
+    /// For a client that has none of the [`FAST_GROUPS`]. Members always have them.
+    with_all_groups: Option<Arc<ServerConfig>>,
 }
 
 impl TlsAcceptor {
@@ -78,12 +83,12 @@ impl TlsAcceptor {
     }
 
     pub(super) fn for_data(credentials: &Credentials, clock: Arc<dyn WallClock>) -> Result<Self, CertificateError> {
-        Ok(Self::new(data_server(credentials, clock)?))
+        Self::for_any_client(|provider| data_server(provider, credentials, Arc::clone(&clock)))
     }
 
     /// For the API port: HTTPS without client certificates.
     pub fn for_https(credentials: &Credentials, clock: Arc<dyn WallClock>) -> Result<Self, CertificateError> {
-        Ok(Self::new(https_server(credentials.chain(), credentials.key(), clock)?))
+        Self::for_any_client(|provider| https_server(provider, credentials.chain(), credentials.key(), Arc::clone(&clock)))
     }
 
     /// For a machine that has not joined a cluster: it presents a self-signed certificate and accepts all clients.
@@ -95,15 +100,32 @@ impl TlsAcceptor {
         Ok(Self::new(self_signed_server(certificate, key, clock)?))
     }
 
-    pub(super) fn new(config: ServerConfig) -> Self {
-        Self { acceptor: Arc::new(config).into() }
+    fn new(config: ServerConfig) -> Self {
+        Self { config: Arc::new(config), with_all_groups: None }
+    }
+
+    pub(super) fn for_any_client(
+        configure: impl Fn(Arc<CryptoProvider>) -> Result<ServerConfig, CertificateError>,
+    ) -> Result<Self, CertificateError> {
+        Ok(Self {
+            config: Arc::new(configure(provider_for_proxies(&FAST_GROUPS))?),
+            with_all_groups: Some(Arc::new(configure(provider_for_proxies(&ALL_GROUPS))?)),
+        })
+    }
+
+    fn config_for(&self, hello: &ClientHello<'_>) -> Arc<ServerConfig> {
+        let offered = hello.named_groups().unwrap_or_default();
+        let has_fast_group = FAST_GROUPS.iter().any(|group| offered.contains(&group.name()));
+        Arc::clone(self.with_all_groups.as_ref().filter(|_| !has_fast_group).unwrap_or(&self.config))
     }
 }
 
 #[async_trait]
 impl Acceptor for TlsAcceptor {
     async fn accept(&self, stream: BoxedStream) -> io::Result<Secured> {
-        let stream = self.acceptor.accept(refuse_http(stream).await?).await?;
+        let handshake = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), refuse_http(stream).await?).await?;
+        let config = self.config_for(&handshake.client_hello());
+        let stream = handshake.into_stream(config).await?;
         let certificates = stream.get_ref().1.peer_certificates();
         let peer = certificates.and_then(<[_]>::first).map(verified_identity).transpose()?;
         Ok(Secured { stream: Box::new(stream), peer })

@@ -6,7 +6,7 @@ use rustls::{
     ClientConfig, RootCertStore, ServerConfig, SupportedProtocolVersion,
     client::{Resumption, WebPkiServerVerifier, verify_server_cert_signed_by_trust_anchor},
     crypto::{
-        CryptoProvider,
+        CryptoProvider, SupportedKxGroup,
         ring::{
             self,
             cipher_suite::{TLS13_AES_128_GCM_SHA256, TLS13_AES_256_GCM_SHA384, TLS13_CHACHA20_POLY1305_SHA256},
@@ -29,6 +29,10 @@ use super::{
 };
 use crate::{WallClock, clock::CertificateTime, identity::IDENTITY_SUFFIX};
 
+/// A server of rustls chooses P-384 whenever both sides have it, and ring needs many times as much processor time for that group.
+pub(super) static FAST_GROUPS: [&dyn SupportedKxGroup; 2] = [X25519, SECP256R1];
+pub(super) static ALL_GROUPS: [&dyn SupportedKxGroup; 3] = [X25519, SECP256R1, SECP384R1];
+
 /// Accepts nodes of the cluster, and clients without a certificate, which the hello restricts to the join and archive lanes.
 pub(super) fn peer_server(credentials: &Credentials, clock: Arc<dyn WallClock>) -> Result<ServerConfig, CertificateError> {
     let mut config = ServerConfig::builder_with_details(provider(), Arc::new(CertificateTime(clock)))
@@ -50,8 +54,11 @@ fn member_verifier(credentials: &Credentials) -> Result<Arc<dyn ClientCertVerifi
 }
 
 /// Like [`peer_server`], for a port that also serves restic, directly or behind a proxy.
-pub(super) fn data_server(credentials: &Credentials, clock: Arc<dyn WallClock>) -> Result<ServerConfig, CertificateError> {
-    let provider = provider_for_proxies();
+pub(super) fn data_server(
+    provider: Arc<CryptoProvider>,
+    credentials: &Credentials,
+    clock: Arc<dyn WallClock>,
+) -> Result<ServerConfig, CertificateError> {
     let certified = |chain| CertifiedKey::from_der(chain, credentials.key(), &provider).map(Arc::new).map_err(unusable_key);
     let certificates =
         ByClient { for_members: certified(credentials.chain())?, for_devices: certified(credentials.chain_for_devices())? };
@@ -80,11 +87,12 @@ impl ResolvesServerCert for ByClient {
 
 /// Accepts all clients with HTTP/2 or HTTP/1.1.
 pub(super) fn https_server(
+    provider: Arc<CryptoProvider>,
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
     clock: Arc<dyn WallClock>,
 ) -> Result<ServerConfig, CertificateError> {
-    let mut config = anonymous_server(chain, key, clock)?;
+    let mut config = anonymous_server(provider, chain, key, clock)?;
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     Ok(config)
 }
@@ -100,11 +108,12 @@ pub(super) fn self_signed_server(
 
 /// Asks no client for a certificate.
 pub(super) fn anonymous_server(
+    provider: Arc<CryptoProvider>,
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
     clock: Arc<dyn WallClock>,
 ) -> Result<ServerConfig, CertificateError> {
-    without_client_authentication(provider_for_proxies(), &[&TLS13, &TLS12], chain, key, clock)
+    without_client_authentication(provider, &[&TLS13, &TLS12], chain, key, clock)
 }
 
 fn without_client_authentication(
@@ -213,19 +222,20 @@ pub(super) fn verify_signature(
 /// the AES-256 suite. Most connections are so short that the handshake dominates their cost.
 fn provider() -> Arc<CryptoProvider> {
     let cipher_suites = vec![TLS13_AES_128_GCM_SHA256, TLS13_AES_256_GCM_SHA384, TLS13_CHACHA20_POLY1305_SHA256];
-    Arc::new(CryptoProvider { cipher_suites, ..ring_provider() })
+    Arc::new(CryptoProvider { cipher_suites, kx_groups: FAST_GROUPS.to_vec(), ..ring_provider() })
 }
 
-/// X25519 comes first. rustls prefers P-384, for which ring needs many times as much processor time in each handshake.
+/// A client sends a key for its first group.
 #[expect(deprecated, reason = "ring has no post-quantum algorithms; see docs/decisions/dependencies.md")]
 pub(super) fn ring_provider() -> CryptoProvider {
-    CryptoProvider { kx_groups: vec![X25519, SECP256R1, SECP384R1], ..ring::default_provider() }
+    CryptoProvider { kx_groups: ALL_GROUPS.to_vec(), ..ring::default_provider() }
 }
 
 /// Also has the cipher suites of TLS 1.2, the only version that many proxies use for backends.
-fn provider_for_proxies() -> Arc<CryptoProvider> {
+pub(super) fn provider_for_proxies(groups: &[&'static dyn SupportedKxGroup]) -> Arc<CryptoProvider> {
     let mut provider = Arc::unwrap_or_clone(provider());
     provider.cipher_suites.extend(ring::DEFAULT_CIPHER_SUITES.iter().filter(|suite| suite.tls13().is_none()));
+    provider.kx_groups = groups.to_vec();
     Arc::new(provider)
 }
 
@@ -250,19 +260,5 @@ fn unusable_key(error: rustls::Error) -> CertificateError {
             CertificateError::unusable(ACTION, "the key does not belong to the first certificate")
         }
         error => CertificateError::unusable(ACTION, error),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use rustls::NamedGroup;
-
-    use super::*;
-
-    #[test]
-    fn handshakes_prefer_the_cheapest_key_exchange() {
-        for provider in [provider(), provider_for_proxies()] {
-            assert_eq!(provider.kx_groups[0].name(), NamedGroup::X25519);
-        }
     }
 }

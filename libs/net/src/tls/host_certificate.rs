@@ -51,15 +51,17 @@ impl HostCertificate {
     /// `chain_pem` has the certificate, then its issuers. The key must not be encrypted.
     pub fn from_pem(chain_pem: &str, key_pem: &str, clock: Arc<dyn WallClock>) -> Result<Self, CertificateError> {
         let chain = certificates_from_pem(chain_pem)?;
-        let config = configuration::anonymous_server(chain.clone(), private_key(key_pem)?, clock)?;
-        Ok(Self { chain, acceptor: TlsAcceptor::new(config) })
+        let configure =
+            |provider| configuration::anonymous_server(provider, chain.clone(), private_key(key_pem)?, Arc::clone(&clock));
+        Ok(Self { acceptor: TlsAcceptor::for_any_client(configure)?, chain })
     }
 
     /// Like [`Self::from_pem`], for the port of the API.
     pub fn for_https(chain_pem: &str, key_pem: &str, clock: Arc<dyn WallClock>) -> Result<Self, CertificateError> {
         let chain = certificates_from_pem(chain_pem)?;
-        let config = configuration::https_server(chain.clone(), private_key(key_pem)?, clock)?;
-        Ok(Self { chain, acceptor: TlsAcceptor::new(config) })
+        let configure =
+            |provider| configuration::https_server(provider, chain.clone(), private_key(key_pem)?, Arc::clone(&clock));
+        Ok(Self { acceptor: TlsAcceptor::for_any_client(configure)?, chain })
     }
 
     /// The end of the validity of the first certificate in a chain, as a Unix timestamp in seconds.

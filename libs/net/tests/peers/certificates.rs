@@ -5,9 +5,11 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bursar_net::frame::frames;
 use bursar_net::*;
+use rustls::crypto::ring::kx_group::{SECP256R1, SECP384R1, X25519};
+use rustls::crypto::{CryptoProvider, SupportedKxGroup};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use rustls::{ClientConfig, RootCertStore};
+use rustls::{ClientConfig, HandshakeKind, RootCertStore};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
@@ -230,14 +232,7 @@ impl ConnectionHandler for IdentityReporter {
 #[tokio::test]
 async fn https_port_covers_further_names_without_client_certs() {
     let cluster = Cluster::new("c1");
-    let key = NodeKey::generate().unwrap();
-    let further_names = ["localhost", "127.0.0.1"].map(SubjectName::from_host).to_vec();
-    let identity = PeerIdentity { member: Member::authority(1), cluster: cluster.id.clone() };
-    let profile = LeafProfile { identity, further_names, lifetime: DAY };
-    let (request, entropy) = (key.request().unwrap(), SystemEntropy::new());
-    let issued = cluster.authority.issue(&request, &profile, &SystemClock, &entropy).unwrap();
-    let authority_pem = cluster.authority.certificate_pem();
-    let credentials = Credentials::new(&issued.pem, authority_pem, &key).unwrap();
+    let credentials = credentials_for_localhost(&cluster);
 
     let acceptor = TlsAcceptor::for_https(&credentials, Arc::new(SystemClock)).unwrap();
     let listener = TcpNetwork.bind(&"127.0.0.1:0".parse().unwrap()).await.unwrap();
@@ -247,7 +242,7 @@ async fn https_port_covers_further_names_without_client_certs() {
     let acceptor: Option<Arc<dyn Acceptor>> = Some(Arc::new(acceptor));
     tokio::spawn(serve(listener, acceptor, limits, meter, Arc::new(IdentityReporter), shutdown));
 
-    let browser = browser(authority_pem);
+    let browser = browser(cluster.authority.certificate_pem(), &[X25519]);
     for (name, is_covered) in [("localhost", true), ("127.0.0.1", true), ("example.org", false)] {
         let stream = TcpNetwork.connect(&address).await.unwrap();
         let connected = browser.connect(name.try_into().unwrap(), stream).await;
@@ -262,12 +257,40 @@ async fn https_port_covers_further_names_without_client_certs() {
     }
 }
 
+#[tokio::test]
+async fn slow_key_exchange_is_only_for_clients_without_another() {
+    let cluster = Cluster::new("c1");
+    let credentials = credentials_for_localhost(&cluster);
+    let acceptor = TlsAcceptor::for_https(&credentials, Arc::new(SystemClock)).unwrap();
+    for (offered, expected) in [(&[X25519, SECP256R1, SECP384R1][..], X25519), (&[SECP384R1], SECP384R1)] {
+        let (near, far) = tokio::io::duplex(64 << 10);
+        let client = browser(cluster.authority.certificate_pem(), offered);
+
+        let (connected, accepted) =
+            tokio::join!(client.connect("localhost".try_into().unwrap(), near), acceptor.accept(Box::new(far)));
+
+        accepted.unwrap();
+        let (_, session) = connected.unwrap().into_inner();
+        assert_eq!(session.negotiated_key_exchange_group().unwrap().name(), expected.name());
+        assert_eq!(session.handshake_kind(), Some(HandshakeKind::Full), "without a second hello");
+    }
+}
+
+fn credentials_for_localhost(cluster: &Cluster) -> Credentials {
+    let key = NodeKey::generate().unwrap();
+    let further_names = ["localhost", "127.0.0.1"].map(SubjectName::from_host).to_vec();
+    let identity = PeerIdentity { member: Member::authority(1), cluster: cluster.id.clone() };
+    let profile = LeafProfile { identity, further_names, lifetime: DAY };
+    let issued = cluster.authority.issue(&key.request().unwrap(), &profile, &SystemClock, &SystemEntropy::new()).unwrap();
+    Credentials::new(&issued.pem, cluster.authority.certificate_pem(), &key).unwrap()
+}
+
 /// An HTTP/2 and HTTP/1.1 client that trusts one authority and has no certificate.
-fn browser(authority_pem: &str) -> tokio_rustls::TlsConnector {
+fn browser(authority_pem: &str, groups: &[&'static dyn SupportedKxGroup]) -> tokio_rustls::TlsConnector {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(authority_pem.as_bytes()).unwrap()).unwrap();
     #[expect(deprecated, reason = "ring is the provider of the product")]
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(CryptoProvider { kx_groups: groups.to_vec(), ..rustls::crypto::ring::default_provider() });
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .unwrap()
