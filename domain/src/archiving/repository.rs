@@ -348,6 +348,10 @@ impl Repository {
         self.credentials.iter().filter(|credential| credential.access.can_add())
     }
 
+    pub(crate) fn has_writer(&self) -> bool {
+        self.writers().next().is_some()
+    }
+
     /// The earliest time for a rollback.
     pub fn earliest_time(&self) -> Timestamp {
         self.trash.earliest_time().max(self.usage.initialized.unwrap_or_default())

@@ -124,9 +124,9 @@ fn has_lost_its_credential(repository: &Repository, in_use: &Credential) -> bool
 /// The credential of the last backup decides. While that is unknown, the device may have any one that can back up.
 fn lockout_of_backups<'s>(state: &'s State, archive: &'s Archive, repository: &Repository) -> Option<lockout::Cause<'s>> {
     let last = repository.writers().find(|writer| repository.usage.backup_credential == Some(writer.id));
-    let stops_backups = |credential: &Credential| last.is_none() && credential.access.can_add();
+    let stops_backups = |credential: &Credential| last.map_or(credential.access.can_add(), |last| last.id == credential.id);
     let found = lockout::of_archive(state, archive).into_iter().find(|lockout| lockout.credential.is_none_or(stops_backups));
-    found.map(|lockout| lockout.cause).or_else(|| lockout::causes_of(state, archive, last?).into_iter().next())
+    found.map(|lockout| lockout.cause)
 }
 
 fn locked_out<'s>(state: &'s State, device: &Device, archive: &'s Archive) -> Option<Cause<'s>> {

@@ -115,7 +115,7 @@ pub(crate) fn is_replaced(state: &State, former: &Archive) -> bool {
 
 /// The successor of a former home, unless the device can write to the former home too.
 pub(crate) fn used_instead<'s>(state: &'s State, former: &Archive) -> Option<&'s Archive> {
-    let has_writer = former.repository.as_ref().is_some_and(|repository| repository.writers().next().is_some());
+    let has_writer = former.repository.as_ref().is_some_and(|repository| repository.has_writer());
     if has_writer { None } else { successor(state, former) }
 }
 

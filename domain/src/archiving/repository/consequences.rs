@@ -79,8 +79,12 @@ impl Touched {
                 | cluster::Event::OwnCertificateReported { .. },
             ) => self.all_archives = true,
             Event::Archive(archive::Event::Measured { sizes }) => self.measured.extend(sizes.iter().map(|(id, _)| *id)),
-            Event::Archive(archive::Event::Repository { archive, event: super::Event::Measured { .. } }) => {
+            Event::Archive(archive::Event::Repository { archive, event: super::Event::Measured { usage, .. } }) => {
                 self.measured.insert(*archive);
+                let former = before.archives().get(*archive).and_then(|row| row.repository.as_ref());
+                if former.is_some_and(|former| former.usage.backup_credential != usage.backup_credential) {
+                    self.archives.insert(*archive);
+                }
             }
             Event::Archive(_) => {
                 if let ObjectRef::Archive(id) = event.subject() {

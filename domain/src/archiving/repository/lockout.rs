@@ -94,7 +94,8 @@ pub fn all(state: &State) -> impl Iterator<Item = Lockout<'_>> {
     archive::repositories(state).flat_map(|archive| of_archive(state, archive))
 }
 
-/// A credential no longer counts when the device has taken over its replacement.
+/// A credential no longer counts when the device has taken over its replacement. For the credential of the last backup, only another
+/// backup shows that: an operator can have used the replacement to read.
 pub fn of_archive<'s>(state: &'s State, archive: &'s Archive) -> Vec<Lockout<'s>> {
     let mut lockouts = Vec::new();
     if is_lost(state, archive) {
@@ -112,7 +113,8 @@ pub fn of_archive<'s>(state: &'s State, archive: &'s Archive) -> Vec<Lockout<'s>
             !successor.access.can_add() || repository.files_of(successor).is_some_and(|it| it.last_used_at.is_some())
         };
         let causes = causes_of(state, archive, credential);
-        if !causes.is_empty() && !replacements(repository, credential).any(is_taken_over) {
+        let has_backed_up_last = repository.usage.backup_credential == Some(credential.id);
+        if !causes.is_empty() && (has_backed_up_last || !replacements(repository, credential).any(is_taken_over)) {
             lockouts.extend(causes.into_iter().map(|cause| Lockout { archive, credential: Some(credential), cause }));
         }
     }
@@ -123,7 +125,7 @@ pub fn of_archive<'s>(state: &'s State, archive: &'s Archive) -> Vec<Lockout<'s>
 pub fn is_lost(state: &State, archive: &Archive) -> bool {
     let Archive { id, device, destination, .. } = *archive;
     store_point::is_retired(state, archive.home.store_point)
-        && archive.repository.as_ref().is_some_and(|repository| repository.writers().next().is_some())
+        && archive.repository.as_ref().is_some_and(|repository| repository.has_writer())
         && archive.status != Status::Deleting
         && state.devices().get(device).is_some_and(|device| !device.deactivated)
         && state.archives().find(&(device, destination)).is_none_or(|other| other.id == id)

@@ -347,6 +347,10 @@ fn credential_of_the_last_backup_decides_the_state() {
     let replacement = add_credential(&mut fleet, FIRST);
     fleet.use_credential(FIRST, replacement, Presented::Unknown);
     assert_eq!(state_after_backup_with(&mut fleet, 1), Grade::LockedOut, "an operator can have read with the replacement");
+    assert!(locked_out(&fleet).contains("laptop-1"));
+
+    assert_eq!(state_after_backup_with(&mut fleet, replacement), Grade::SingleCopy);
+    assert!(!locked_out(&fleet).contains("laptop-1"));
 }
 
 #[test]
