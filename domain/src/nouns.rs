@@ -334,6 +334,15 @@ macro_rules! nouns {
                 changed.map(|stamp| stamp.revision)
             }
 
+            /// Whether clients can find an object. See [`Row::is_gone`](crate::table::Row::is_gone).
+            #[doc(hidden)]
+            pub fn exists(&self, object: ObjectRef) -> bool {
+                match object {
+                    ObjectRef::Cluster => self.cluster.is_some(),
+                    $(ObjectRef::$noun(id) => self.tables.$table.get(id).is_some_and(|row| !crate::table::Row::is_gone(&**row)),)*
+                }
+            }
+
             /// The text that identifies an object to people: its name, address or text. `None` if it has none, or does not
             /// exist.
             pub fn name_of(&self, object: ObjectRef) -> Option<String> {

@@ -72,11 +72,6 @@ pub(crate) trait Resource:
         false
     }
 
-    /// Whether the row only remains to finish work for a removed object. No client sees it.
-    fn is_gone(&self) -> bool {
-        false
-    }
-
     /// Whether lists include the object by default. Others are listed only by a filter on [`PRESENT`].
     fn is_current(&self) -> bool {
         true

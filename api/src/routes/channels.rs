@@ -40,10 +40,6 @@ impl Resource for Channel {
 
     const NAME: Option<NameOf<Self>> = Some(|channel| &channel.name);
 
-    fn is_gone(&self) -> bool {
-        self.removed
-    }
-
     fn routes() -> OpenApiRouter<Service> {
         OpenApiRouter::new().routes(routes!(list, create)).routes(routes!(read, edit, remove))
     }

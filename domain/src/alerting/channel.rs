@@ -148,6 +148,9 @@ impl Row for Channel {
     fn name_key(&self) -> Option<String> {
         self.key()
     }
+    fn is_gone(&self) -> bool {
+        self.removed
+    }
 }
 
 impl Noun for Channel {
@@ -167,7 +170,7 @@ pub enum Command {
         channel: ChannelId,
         change: Box<Change>,
     },
-    /// Remove a channel with its messages, also the pending ones. From feature level 7 on, it still resolves its incidents.
+    /// Remove a channel with its messages. From feature level 7 on, it still resolves its incidents.
     Remove {
         channel: ChannelId,
     },

@@ -27,6 +27,11 @@ pub trait Row: Encoded + Clone {
     fn name_key(&self) -> Option<Self::Key> {
         None
     }
+    /// Whether the row only remains to finish work for a removed object. No client sees it.
+    #[doc(hidden)]
+    fn is_gone(&self) -> bool {
+        false
+    }
 }
 
 /// Rows by id. Cloning is cheap, because versions share unchanged parts.

@@ -2,7 +2,7 @@
 
 mod changes;
 
-use bursar_domain::{Event, ObjectRef, Record, State, Wording, channel};
+use bursar_domain::{Event, Record, State, Wording};
 use bursar_wire_macros::omit_none;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -67,10 +67,7 @@ impl TimelineEntry {
         if !changes.is_empty() && event.kind.ends_with(".edited") {
             event.summary = wording.describe(format_args!("{subject:#} edited"));
         }
-        let subject_exists = match subject {
-            ObjectRef::Channel(id) => channel::existing(state, id).is_ok(),
-            _ => state.changed_at(subject).is_some(),
-        };
+        let subject_exists = state.exists(subject);
         Self { event, subject_name: wording.name(subject), subject_exists, routine: record.event.is_routine(), changes }
     }
 }

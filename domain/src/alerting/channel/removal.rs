@@ -4,6 +4,7 @@
 
 use super::{CHANNELS_MAX, Channel, Configuration, Format};
 use crate::{
+    archive::DAY_MS,
     level::Level,
     notification::{self, Status, Topic},
     nouns::ChannelId,
@@ -13,7 +14,7 @@ use crate::{
 };
 
 /// How long the attempts of a removed channel may fail before it gives up.
-const FAILING_MS_MAX: u64 = 24 * 3_600_000;
+const FAILING_MS_MAX: u64 = DAY_MS;
 
 /// A channel that is not removed.
 #[doc(hidden)]
@@ -37,23 +38,25 @@ pub(super) fn remove(state: &mut State, id: ChannelId, now: Timestamp) {
         channel.failure = None;
     });
     finish_removal(state, id, now);
-    let removed: Vec<_> = state.channels().iter().filter(|channel| channel.removed).map(|channel| channel.id).collect();
-    if removed.len() > CHANNELS_MAX as usize {
-        forget(state, removed[0]);
+    let removed = Vec::from_iter(state.channels().iter().filter(|channel| channel.removed).map(|channel| channel.id));
+    if removed.len() > CHANNELS_MAX as usize
+        && let Some(other) = removed.into_iter().find(|other| *other != id)
+    {
+        forget(state, other);
     }
 }
 
 /// Must precede the edit. Another URL or format also changes the routing key.
 pub(super) fn keep_former_receiver(state: &mut State, id: ChannelId, edited: &Configuration, now: Timestamp) {
     let Some(channel) = state.channels().get(id) else { return };
-    if must_resolve(state, channel) && channel.integration.sealed_routing_key != edited.integration.sealed_routing_key {
-        let former = Channel { id: ChannelId(state.next().channel), removed: true, ..Channel::clone(channel) };
-        if has_incident(state, &former) {
-            let id = former.id;
-            advance_past(&mut state.header.next.channel, id.0);
-            state.tables.channels.put(former);
-            remove(state, id, now);
-        }
+    let has_other_key = channel.integration.sealed_routing_key != edited.integration.sealed_routing_key;
+    if must_resolve(state, channel) && has_other_key && has_incident(state, channel) {
+        let id = ChannelId(state.next().channel);
+        // Its name must never be in the index, which has it for the edited channel.
+        let former = Channel { id, removed: true, ..Channel::clone(channel) };
+        advance_past(&mut state.header.next.channel, id.0);
+        state.tables.channels.put(former);
+        remove(state, id, now);
     }
 }
 

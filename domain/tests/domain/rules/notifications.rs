@@ -836,6 +836,8 @@ fn former_routing_key_resolves_its_incidents() {
         scenario.run(ADMINISTRATOR, edit(Change { integration, ..Change::default() }));
     }
     assert_eq!(scenario.ledger.state.channels().len(), 1 + channel::CHANNELS_MAX as usize);
+    scenario.run(ADMINISTRATOR, channel::Command::Remove { channel: CHANNEL }.into());
+    assert!(scenario.ledger.state.channels().get(CHANNEL).is_some(), "the last removal displaces an earlier one");
     scenario.run(ADMINISTRATOR, webhook("hook"));
 
     scenario.report(1, Report::Online);
