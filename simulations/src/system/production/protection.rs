@@ -4,7 +4,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use bursar_domain::ArchiveId;
+use bursar_domain::{ArchiveId, ServerId};
 use bursar_wire::device_protection::{DeviceProtection, ProtectionState};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -97,7 +97,10 @@ impl Production {
             // A server that is cut off from the authority keeps serving.
             "server_offline" => is_cut_off(archive.home.server),
             // The client of the trial tries all servers, not only the one in its URL.
-            "address_offline" => self.fleet().planned_servers(&state).any(|server| is_cut_off(server.id)),
+            "address_offline" => {
+                let is_named = |id: ServerId| shown.remedy.as_ref().is_some_and(|it| it.contains(&format!("id:{}`", id.0)));
+                self.fleet().planned_servers(&state).any(|server| is_named(server.id) && is_cut_off(server.id))
+            }
             // Its backup is smaller than the one that was refused.
             "archive_full" => model.quota_bytes.is_some(),
             // These refuse only backups.
