@@ -1,5 +1,7 @@
 //! The accept loop of every port.
 
+mod handshakes;
+
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -8,13 +10,15 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bursar_macros::boxed;
 use rustix::io::Errno;
+use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::task::JoinError;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tracing::{debug, error, info, warn};
 
 use crate::connections::{Activity, ConnectionLimits, ConnectionMeter, Reservation};
-use crate::tls::{Acceptor, VerifiedIdentity};
+use crate::tls::{Acceptor, Secured, VerifiedIdentity};
 use crate::{BoxedStream, Listener, Shutdown, TaskSet};
+use handshakes::Handshakes;
 
 /// Delay after a failed accept, usually caused by a lack of file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -57,6 +61,7 @@ pub async fn serve(
     shutdown: Shutdown,
 ) {
     let mut connections = TaskSet::new();
+    let handshakes = Arc::new(Handshakes::default());
     let port = listener.local_address().ok();
     let (mut port_full, mut out_of_files) = (Shortage::default(), Shortage::default());
     loop {
@@ -96,6 +101,7 @@ pub async fn serve(
                     };
                     let pending = PendingConnection {
                         acceptor: acceptor.clone(),
+                        handshakes: Arc::clone(&handshakes),
                         handshake_deadline: Instant::now() + limits.handshake_timeout,
                         meter: Arc::clone(&meter),
                         shutdown: shutdown.clone(),
@@ -125,6 +131,7 @@ pub async fn serve(
 /// Prepares a new connection for its handler.
 struct PendingConnection {
     acceptor: Option<Arc<dyn Acceptor>>,
+    handshakes: Arc<Handshakes>,
     handshake_deadline: Instant,
     meter: Arc<ConnectionMeter>,
     shutdown: Shutdown,
@@ -132,11 +139,18 @@ struct PendingConnection {
 }
 
 impl PendingConnection {
+    async fn secure(&self, acceptor: &dyn Acceptor, stream: BoxedStream) -> io::Result<Secured> {
+        // This waits for the first byte. Later reads pass through the empty buffer.
+        let mut stream = BufReader::with_capacity(1, stream);
+        stream.fill_buf().await?;
+        self.handshakes.run(acceptor.accept(Box::new(stream))).await
+    }
+
     async fn perform_handshake(self, stream: BoxedStream, remote: SocketAddr) -> Option<Connection> {
         let (stream, peer) = match &self.acceptor {
             None => (stream, None),
             Some(acceptor) => {
-                let in_time = timeout_at(self.handshake_deadline, acceptor.accept(stream));
+                let in_time = timeout_at(self.handshake_deadline, self.secure(&**acceptor, stream));
                 let secured = tokio::select! {
                     () = self.shutdown.requested() => return None,
                     secured = in_time => secured,
