@@ -39,6 +39,11 @@ pub trait Folder: Send {
     /// Opens a file for reading.
     fn open_file(&self, name: &str) -> io::Result<Box<dyn OpenFile>>;
 
+    /// The size of a file. It fails where [`open_file`](Self::open_file) would, and can be faster.
+    fn size_of(&self, name: &str) -> io::Result<u64> {
+        self.open_file(name)?.size()
+    }
+
     /// Opens a file for reading and appending. A missing file is created for the owner only.
     fn append_file(&self, name: &str) -> io::Result<Box<dyn OpenFile>>;
 

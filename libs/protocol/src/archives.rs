@@ -30,13 +30,13 @@ pub struct ObjectName(String);
 
 impl ObjectName {
     pub fn parse(text: &str) -> Result<Self, ArchiveRefusal> {
-        let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
-        let is_allowed = |c: char| is_plain(c) || matches!(c, '.' | '_' | '-');
+        let is_plain = |byte: u8| byte.is_ascii_lowercase() | byte.is_ascii_digit();
+        let is_allowed = |byte: u8| is_plain(byte) | (byte == b'.') | (byte == b'_') | (byte == b'-');
         if text.len() > OBJECT_NAME_BYTES_MAX {
             let detail = format!("an object name has {} bytes (limit {OBJECT_NAME_BYTES_MAX})", text.len());
             return Err(ArchiveRefusalCode::InvalidName.because(detail));
         }
-        if !text.starts_with(is_plain) || !text.chars().all(is_allowed) || text.ends_with('.') {
+        if !text.bytes().next().is_some_and(is_plain) || !all_bytes(text, is_allowed) || text.ends_with('.') {
             return Err(ArchiveRefusalCode::InvalidName.because(format!("invalid object name {text:?}")));
         }
         Ok(Self(text.to_owned()))
@@ -45,6 +45,11 @@ impl ObjectName {
     pub fn as_str(&self) -> &str {
         &self.0
     }
+}
+
+/// Without branches, which the processor would mispredict at every other digit of a hash.
+pub(crate) fn all_bytes(text: &str, is_valid: impl Fn(u8) -> bool) -> bool {
+    text.bytes().fold(true, |are_valid, byte| are_valid & is_valid(byte))
 }
 
 impl FromStr for ObjectName {

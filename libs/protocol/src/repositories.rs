@@ -15,7 +15,7 @@ use data_encoding::BASE64URL_NOPAD;
 use ring::signature::{ED25519, UnparsedPublicKey};
 use serde::{Deserialize, Serialize};
 
-use crate::{ByteRange, TicketSigner};
+use crate::{ByteRange, TicketSigner, archives::all_bytes};
 
 /// Scanners for leaked secrets can recognize it.
 const PREFIX: &str = "bursar-restic-1.";
@@ -68,7 +68,7 @@ impl ObjectKey {
     /// `id` must have 64 hexadecimal digits in lower case. The configuration has no ID.
     pub fn parse(kind: &str, id: &str) -> Option<Self> {
         let kind = ObjectKind::from_name(kind).filter(|kind| *kind != ObjectKind::Config)?;
-        Some(Self { kind, id: id.parse().ok().filter(|_| !id.bytes().any(|digit| digit.is_ascii_uppercase()))? })
+        Some(Self { kind, id: id.parse().ok().filter(|_| all_bytes(id, |digit| !digit.is_ascii_uppercase()))? })
     }
 }
 

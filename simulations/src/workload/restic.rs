@@ -19,7 +19,7 @@ use tokio::time::sleep;
 use super::{OperationOutcome, Worker};
 use crate::plan::Action;
 use crate::runtime::random::RandomStreams;
-use backend::Backend;
+use backend::{Backend, Request};
 
 pub use acknowledged::{Repository, Snapshot};
 pub(crate) use bounds::Keys;
@@ -149,8 +149,9 @@ impl Backend<'_> {
         let mut new = BTreeSet::new();
         for _ in 0..self.rng.within(1..=3) {
             let bytes = if self.rng.below(16) == 0 { LARGE_PACK_BYTES } else { self.rng.below(SMALL_PACK_BYTES_MAX) };
-            new.insert(self.store(ObjectKind::Data, BTreeSet::new(), bytes).await?);
+            new.insert(self.create(ObjectKind::Data, BTreeSet::new(), bytes));
         }
+        self.in_parallel(Request::Put, &new).await?;
         packs.extend(&new);
         self.store(ObjectKind::Index, new, 0).await?;
         self.store(ObjectKind::Snapshots, packs, 0).await.map(drop)
@@ -166,10 +167,8 @@ impl Backend<'_> {
         let (indexes, packs) = (self.list(ObjectKind::Index).await?, self.list(ObjectKind::Data).await?);
         let used = self.packs_of(&snapshots);
         self.store(ObjectKind::Index, &(&used & &packs) & &self.packs_of(&indexes), 0).await?;
-        for unused in indexes.into_iter().chain(&packs - &used) {
-            self.delete(unused).await?;
-        }
-        Ok(())
+        self.in_parallel(Request::Delete, &indexes).await?;
+        self.in_parallel(Request::Delete, &(&packs - &used)).await
     }
 
     /// Checks that the indexes have the packs of all snapshots, and inspects those of one, or reads all.

@@ -53,7 +53,7 @@ pub(crate) const DELETED: &str = ".deleted";
 const SHARDED_FILES_PER_STEP: usize = 1_000;
 
 pub(crate) fn file_name(prefix: &str, name: &ObjectName) -> String {
-    format!("{prefix}{name}")
+    [prefix, name.as_str()].concat()
 }
 
 pub(crate) fn incoming_name(copy: CopyId) -> String {

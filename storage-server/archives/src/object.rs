@@ -12,7 +12,7 @@ use bursar_protocol::{Listing, ObjectInfo, ObjectName};
 use bytes::Bytes;
 
 use crate::{
-    layout::if_found,
+    layout::{OBJECT, file_name, if_found},
     pacer::BLOCK_BYTES,
     shards::{Shard, with_file},
     state::{Entry, Stored},
@@ -82,8 +82,10 @@ pub(crate) fn with_other_sizes(folder: &dyn Folder, objects: &[(Stored, u64)]) -
         let shard = Shard::of_file(neighbours[0].0).and_then(|shard| shard.open(folder).ok());
         for (file, size) in neighbours {
             let name = file.name();
-            let differs_in = |directory: &dyn Folder| stored_bytes(directory, &name).is_ok_and(|found| found != Some(*size));
-            if shard.as_deref().is_none_or(differs_in) && differs_in(folder) {
+            let file = file_name(OBJECT, &name);
+            let is_in = |directory: &dyn Folder| directory.size_of(&file).is_ok_and(|found| found == HEADER_BYTES + size);
+            let is_whole = shard.as_deref().is_some_and(is_in) || is_in(folder);
+            if !is_whole && stored_bytes(folder, &name).is_ok_and(|found| found != Some(*size)) {
                 names.push(name);
             }
         }

@@ -35,6 +35,7 @@ use tokio::time::Instant;
 
 pub use damaged_file::DamagedFile;
 pub use export::{CheckedExport, ExportError, Exported, export, export_checked};
+pub(crate) use home::WriteQueues;
 pub(crate) use quota::Session;
 pub(crate) use runs::STALE_AFTER_MS;
 pub(crate) use snapshots::SnapshotsRequest;

@@ -23,7 +23,7 @@ use tracing::debug;
 
 use crate::{ArchiveStore, Mirrors, Pair, Repositories, RepositoryHost, Source, TermsFiles, channel::Channel};
 use peers::Peer;
-pub(crate) use permits::{ChunkSize, Permit, Permits};
+pub(crate) use permits::{ChunkSize, Permit, Permits, Unfinished};
 
 /// How long a refused client may go on sending. Closing the connection with unread data could destroy the refusal.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);

@@ -60,6 +60,7 @@ use crate::{
     layout::{self, DELETED, INCOMING, PART, file_name, if_found, incoming_name, is_full, object_names},
     object,
     pacer::MOVE_CHUNK_BYTES,
+    repository::WriteQueues,
 };
 use accounts::{Account, Accounts};
 pub(crate) use accounts::{Limits, Reservation};
@@ -75,7 +76,7 @@ pub(crate) use pack_sizes::PackCheck;
 pub(crate) use reserve::Priority;
 pub(crate) use scrub::{Scrubber, weight_of};
 pub(crate) use streamed::StreamedUpload;
-pub(crate) use upload::Author;
+pub(crate) use upload::{AcceptedUpload, Author};
 
 /// The maximum number of concurrent jobs on a store point. Those on a hanging disk count until it returns.
 const JOBS_MAX: usize = 16;
@@ -142,6 +143,7 @@ struct Shared {
     batching: Batching,
     jobs: Arc<Semaphore>,
     locks: Arc<CopyLocks>,
+    write_queues: WriteQueues,
     /// Only one transfer from another copy at a time writes into a copy.
     transfers: CopyLocks,
     /// See [`ArchiveStore::incoming`].
@@ -164,6 +166,7 @@ impl Shared {
             batching: Batching::default(),
             jobs: Arc::new(Semaphore::new(JOBS_MAX)),
             locks: Arc::default(),
+            write_queues: WriteQueues::default(),
             transfers: CopyLocks::default(),
             incoming: Mutex::default(),
             accounts: Mutex::default(),
@@ -210,6 +213,10 @@ impl ArchiveStore {
 
     pub(crate) fn batching(&self) -> Batching {
         self.0.batching
+    }
+
+    pub(crate) fn write_queues(&self) -> &WriteQueues {
+        &self.0.write_queues
     }
 
     /// Durably creates an empty copy, unless it exists.

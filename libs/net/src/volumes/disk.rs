@@ -1,16 +1,19 @@
 //! Directories of the operating system.
 
 use std::fs::{self, File};
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::io::{self, Read, Seek, Write};
 use std::num::NonZeroU64;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
+use rustix::buffer::spare_capacity;
 use rustix::fs::{
     Advice, AtFlags, CWD, Dir, FileType, Mode, OFlags, RenameFlags, fadvise, fstat, fstatfs, fstatvfs, fsync, mkdirat, openat,
     renameat, renameat_with, statat, syncfs, unlinkat,
 };
-use rustix::io::Errno;
+use rustix::io::{Errno, pread, retry_on_intr};
+use rustix::process::geteuid;
 
 use super::{Folder, OpenFile, Space, Volumes};
 
@@ -23,6 +26,8 @@ const NEW_FILE: OFlags = OFlags::WRONLY.union(OFlags::CREATE).union(OFlags::EXCL
 const APPENDED_FILE: OFlags = FILE.union(OFlags::RDWR).union(OFlags::APPEND).union(OFlags::CREATE);
 /// Appended data is handed to the disk in aligned ranges of this size.
 const WRITEBACK_BYTES: u64 = 4 << 20;
+/// Most files that are read as a whole are smaller.
+const FIRST_READ_BYTES: usize = 4 << 10;
 /// Unit of `st_blocks`.
 const BLOCK_BYTES: u64 = 512;
 /// File system types in memory: tmpfs and ramfs.
@@ -88,7 +93,7 @@ impl Folder for DiskFolder {
 
     fn read(&self, name: &str, bytes_max: usize) -> io::Result<Vec<u8>> {
         let file = File::from(openat(&self.0, entry(name)?, FILE, Mode::empty()).map_err(to_io_error)?);
-        let mut contents = Vec::new();
+        let mut contents = Vec::with_capacity(bytes_max.min(FIRST_READ_BYTES));
         // Read one byte more than allowed to detect a file that is too large.
         file.take(bytes_max as u64 + 1).read_to_end(&mut contents)?;
         if contents.len() > bytes_max { Err(io::ErrorKind::FileTooLarge.into()) } else { Ok(contents) }
@@ -101,11 +106,21 @@ impl Folder for DiskFolder {
     }
 
     fn open_file(&self, name: &str) -> io::Result<Box<dyn OpenFile>> {
-        Ok(Box::new(DiskFile(openat(&self.0, entry(name)?, FILE, Mode::empty()).map_err(to_io_error)?.into())))
+        Ok(DiskFile::boxed(openat(&self.0, entry(name)?, FILE, Mode::empty()).map_err(to_io_error)?))
+    }
+
+    fn size_of(&self, name: &str) -> io::Result<u64> {
+        static USER: LazyLock<u32> = LazyLock::new(|| geteuid().as_raw());
+        let found = statat(&self.0, entry(name)?, AtFlags::SYMLINK_NOFOLLOW).map_err(to_io_error)?;
+        let is_readable = found.st_uid == *USER && Mode::from_raw_mode(found.st_mode).contains(Mode::RUSR);
+        if is_readable && FileType::from_raw_mode(found.st_mode) == FileType::RegularFile {
+            return Ok(found.st_size.cast_unsigned());
+        }
+        self.open_file(name)?.size()
     }
 
     fn append_file(&self, name: &str) -> io::Result<Box<dyn OpenFile>> {
-        Ok(Box::new(DiskFile(openat(&self.0, entry(name)?, APPENDED_FILE, FILE_MODE).map_err(to_io_error)?.into())))
+        Ok(DiskFile::boxed(openat(&self.0, entry(name)?, APPENDED_FILE, FILE_MODE).map_err(to_io_error)?))
     }
 
     fn overwrite(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
@@ -167,10 +182,10 @@ impl Folder for DiskFolder {
     }
 
     fn space(&self) -> io::Result<Space> {
-        let found = fstatvfs(&self.0).map_err(to_io_error)?;
-        let bytes = |blocks: u64| blocks.saturating_mul(found.f_frsize);
+        let found = fstatfs(&self.0).map_err(to_io_error)?;
+        let bytes = |blocks: u64| blocks.saturating_mul(u64::try_from(found.f_frsize).unwrap_or(0));
         let device = fstat(&self.0).map_err(to_io_error)?.st_dev;
-        let in_memory = IN_MEMORY.contains(&self.file_system_type()?);
+        let in_memory = IN_MEMORY.contains(&i128::from(found.f_type));
         Ok(Space { total: bytes(found.f_blocks), free: bytes(found.f_bavail), device, in_memory })
     }
 
@@ -198,38 +213,62 @@ impl Folder for DiskFolder {
     }
 }
 
-struct DiskFile(File);
+struct DiskFile {
+    file: File,
+    /// What was appended since the last writeback began.
+    dirty_bytes: u64,
+}
+
+impl DiskFile {
+    fn boxed(file: OwnedFd) -> Box<dyn OpenFile> {
+        Box::new(Self { file: file.into(), dirty_bytes: 0 })
+    }
+
+    /// Does not wait, so the disk works during a transfer and not only in the sync that ends it.
+    fn start_writeback(&mut self) -> io::Result<()> {
+        let end = self.file.stream_position()?;
+        let from = end.saturating_sub(self.dirty_bytes) / WRITEBACK_BYTES * WRITEBACK_BYTES;
+        self.dirty_bytes = end % WRITEBACK_BYTES;
+        if let Some(length) = NonZeroU64::new(end - self.dirty_bytes - from) {
+            let _only_a_hint = fadvise(&self.file, from, Some(length), Advice::DontNeed);
+        }
+        Ok(())
+    }
+}
 
 impl OpenFile for DiskFile {
     fn size(&self) -> io::Result<u64> {
-        Ok(self.0.metadata()?.len())
+        Ok(self.file.metadata()?.len())
     }
 
     fn read_at(&self, offset: u64, bytes: usize) -> io::Result<Vec<u8>> {
         // Unlike `read_exact_at`, this needs no zeroed buffer.
         let mut contents = Vec::with_capacity(bytes);
-        (&self.0).seek(SeekFrom::Start(offset))?;
-        (&self.0).take(bytes as u64).read_to_end(&mut contents)?;
-        if contents.len() < bytes { Err(io::ErrorKind::UnexpectedEof.into()) } else { Ok(contents) }
+        while contents.len() < bytes {
+            let next = offset + contents.len() as u64;
+            if retry_on_intr(|| pread(&self.file, spare_capacity(&mut contents), next))? == 0 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+        }
+        contents.truncate(bytes);
+        Ok(contents)
     }
 
     fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.0.write_all(bytes)?;
-        let end = self.0.stream_position()?;
-        let [from, to] = [end.saturating_sub(bytes.len() as u64), end].map(|offset| offset - offset % WRITEBACK_BYTES);
-        if let Some(length) = NonZeroU64::new(to - from) {
-            // Starts the writeback without waiting, so the disk works during a transfer and not only in the sync that ends it.
-            let _only_a_hint = fadvise(&self.0, from, Some(length), Advice::DontNeed);
+        self.file.write_all(bytes)?;
+        self.dirty_bytes += bytes.len() as u64;
+        if self.dirty_bytes >= WRITEBACK_BYTES {
+            self.start_writeback()?;
         }
         Ok(())
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.0.sync_all()
+        self.file.sync_all()
     }
 
     fn drop_cache(&self) {
-        let _only_a_hint = fadvise(&self.0, 0, None, Advice::DontNeed);
+        let _only_a_hint = fadvise(&self.file, 0, None, Advice::DontNeed);
     }
 }
 
@@ -343,6 +382,7 @@ mod tests {
         assert_eq!(refusal(DiskVolumes.open(&path.path().join("link"))), io::ErrorKind::NotADirectory);
         assert!(folder.read("file-link", 100).is_err());
         assert!(folder.open_file("file-link").is_err() && folder.append_file("file-link").is_err());
+        assert_eq!([folder.size_of("file").ok(), folder.size_of("file-link").ok()], [Some(8), None]);
         assert_eq!(DiskVolumes.canonical(&path.path().join("link")).unwrap(), path.path().join("inner").canonicalize().unwrap());
         for name in ["", ".", "..", "inner/..", "/etc"] {
             assert_eq!(refusal(folder.open(name)), io::ErrorKind::InvalidInput, "{name:?}");

@@ -5,6 +5,7 @@ use std::ops::Range;
 use bursar_domain::{Hash, Timestamp};
 use bursar_protocol::{ObjectKey, ObjectKind};
 use bytes::Bytes;
+use futures_util::future::join_all;
 use hyper::header::CONTENT_LENGTH;
 use hyper::{Method, Response, StatusCode};
 use ring::digest::{SHA256, digest};
@@ -14,8 +15,17 @@ use super::bounds::{Bounds, Expected, Keys};
 use super::transport::{Call, Delivered, Failure, Patience, Transport};
 use super::{Attempt, Credential, REPOSITORIES};
 use crate::checks::exemptions::Cause;
-use crate::runtime::random::RandomStream;
+use crate::runtime::random::{RandomStream, RandomStreams};
 use crate::workload::{OperationOutcome, Shared, Worker};
+
+/// Of one command of restic.
+const CONNECTIONS: usize = 5;
+
+#[derive(Clone, Copy)]
+pub(super) enum Request {
+    Put,
+    Delete,
+}
 
 pub(super) struct Backend<'w> {
     shared: &'w Shared,
@@ -52,6 +62,27 @@ impl<'w> Backend<'w> {
     pub const fn impatient(mut self) -> Self {
         self.transport.patience = Patience::SHORT;
         self
+    }
+
+    /// Sends a request for each key, several at a time, as restic does with packs. It starts no further ones after a failure.
+    pub async fn in_parallel(&mut self, request: Request, keys: &Keys) -> Attempt {
+        for group in Vec::from_iter(keys.iter().copied()).chunks(CONNECTIONS) {
+            let mut requests = Vec::new();
+            for &key in group {
+                let rng = RandomStreams::of_seed(self.rng.next_u64()).stream("connection");
+                let mut connection = Self { transport: self.transport.clone(), rng, ..*self };
+                requests.push(async move {
+                    match request {
+                        Request::Put => connection.put(key).await,
+                        Request::Delete => connection.delete(key).await,
+                    }
+                });
+            }
+            for outcome in join_all(requests).await {
+                outcome?;
+            }
+        }
+        Ok(())
     }
 
     pub fn model<T>(&self, work: impl FnOnce(&mut Repository) -> T) -> T {

@@ -34,6 +34,7 @@ impl Patience {
     pub const SHORT: Self = Self { attempts: 10, stuck_after: Duration::from_secs(8) };
 }
 
+#[derive(Clone)]
 pub(super) struct Transport<'w> {
     pub clients: &'w ClientFactory,
     pub secrets: &'w Secrets,

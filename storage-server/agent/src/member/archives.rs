@@ -86,6 +86,9 @@ impl Archives {
             let current = updates.borrow_and_update().clone();
             if let Some((fleet, position)) = &current.projection {
                 let has_archives = fleet.tasks.ticket_key.is_some();
+                if has_archives {
+                    self.stores.disk_usage.expect_counts();
+                }
                 // Before any job, because the tickets for a new archive have this address.
                 let recorded = Some((position.epoch, fleet.tasks.device_address.clone()));
                 if has_archives && recorded != recorded_address {

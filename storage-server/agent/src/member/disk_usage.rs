@@ -2,7 +2,10 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{
+        Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
 };
 
 use bursar_domain::{
@@ -18,6 +21,8 @@ pub(crate) struct DiskUsage {
     store_points: Mutex<BTreeMap<StorePointId, Usage>>,
     /// Whether the last check of a store point could read its directory. It has no entry before its first check.
     readable: watch::Sender<BTreeMap<StorePointId, bool>>,
+    /// Whether the archive stores count the bytes of their store points.
+    expects_counts: AtomicBool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -46,6 +51,14 @@ impl DiskUsage {
     /// Sets the disk usage of a store point in bytes.
     pub(crate) fn set_used(&self, store_point: StorePointId, used: u64) {
         self.store_points().entry(store_point).or_default().used = Some(used);
+    }
+
+    pub(super) fn expect_counts(&self) {
+        self.expects_counts.store(true, Relaxed);
+    }
+
+    pub(crate) fn expects_counts(&self) -> bool {
+        self.expects_counts.load(Relaxed)
     }
 
     /// Sets the first complete count of the archive store.

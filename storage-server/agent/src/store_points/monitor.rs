@@ -34,6 +34,8 @@ use crate::{
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Interval between measurements of the disk usage, which visit every file.
 const MEASUREMENT_INTERVAL: Duration = Duration::from_secs(600);
+/// How long a measurement waits for the count of the archive store, which makes it unnecessary and needs the same disk.
+const FIRST_COUNT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Creates the directory of one store point, if it is missing, and monitors it.
 pub(super) struct StorePointMonitor {
@@ -228,8 +230,12 @@ impl StorePointMonitor {
     /// Measures the disk usage periodically while the store point is online, until its archive store counts the bytes.
     async fn measure(&self) -> ! {
         let mut is_online = self.is_online.subscribe();
+        // `self` holds the sender, so waiting cannot fail.
+        let _ = is_online.wait_for(|is_online| *is_online).await;
+        if self.disk_usage.expects_counts() {
+            sleep(FIRST_COUNT_TIMEOUT).await;
+        }
         while !self.disk_usage.is_counted(self.location.store_point) {
-            // `self` holds the sender, so this cannot fail.
             let _ = is_online.wait_for(|is_online| *is_online).await;
             let (volumes, location) = (Arc::clone(&self.volumes), Arc::clone(&self.location));
             if let Ok(Some(used)) = self.detached.run(move || measure(&*volumes, &location)).await {

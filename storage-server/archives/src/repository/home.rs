@@ -3,9 +3,11 @@
 //! Each step checks the terms and the seal in the job that holds the lock of the copy. So no step takes effect after the
 //! revocation of its credential, or after a move has sealed the copy, however long it has waited.
 
+mod batches;
 mod locks;
 mod loss;
 mod orders;
+mod queues;
 mod reads;
 mod trash;
 mod writes;
@@ -28,6 +30,7 @@ use crate::{
     ArchiveStore, HostedStorePoint,
     store::{LockedCopy, StoreError},
 };
+pub(crate) use queues::WriteQueues;
 pub(super) use writes::Write;
 
 /// The first step of a request.

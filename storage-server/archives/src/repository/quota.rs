@@ -10,6 +10,7 @@ use std::sync::{
 };
 
 use bursar_domain::{
+    archive::Size,
     repository::{LOCKS_MAX, RestorePoint},
     store_point::Quota,
     wording,
@@ -36,6 +37,8 @@ pub(crate) struct Session {
     /// The bytes of packs that were read with the right to delete, since the repository last had no lock. A read counts once its
     /// file is open, which is after the lock of the copy.
     pub(super) read_bytes: Arc<AtomicU64>,
+    /// The new objects of the current batch, which the catalogue does not have yet.
+    pub(super) accepted: Size,
     /// Whether an object was deleted since the last snapshot arrived.
     pub(super) has_deleted: bool,
     /// See [`Usage::needed_quota`](bursar_domain::repository::Usage::needed_quota).
@@ -84,7 +87,7 @@ impl Room {
             let too_many = || Code::TooManyObjects.because(format!("the repository has {LOCKS_MAX} locks. Run restic unlock"));
             return if locks < LOCKS_MAX { Ok(unlimited) } else { Err(too_many()) };
         }
-        let objects = catalogue.len() as u64 - locks;
+        let objects = catalogue.len() as u64 - locks + session.accepted.objects;
         // A prune that does not repack adds only indexes, so they get further room at each limit.
         let is_index = kind == ObjectKind::Index;
         if objects >= objects_max - if is_index { LOCKS_MAX / 2 } else { LOCKS_MAX } {
@@ -94,7 +97,7 @@ impl Room {
             return Err(Code::TooManyObjects.because(detail));
         }
         let Quota::Bytes(quota) = quota else { return Ok(unlimited) };
-        let used = catalogue.bytes;
+        let used = catalogue.bytes + session.accepted.bytes;
         let trash = expiry.bytes_in_trash(catalogue);
         // The quota may have been lowered below what earlier backups have stored.
         let base = if used > quota { quota.max(catalogue.backed_up_bytes()) } else { quota };

@@ -13,6 +13,8 @@ use std::fmt::Write;
 use bursar_domain::{Hash, Timestamp};
 use bursar_protocol::{ObjectKey, ObjectKind, ObjectName};
 
+const NAME_BYTES_MAX: usize = 116;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Stored {
     pub(crate) key: ObjectKey,
@@ -39,11 +41,16 @@ impl Stored {
     }
 
     pub(crate) fn name(self) -> ObjectName {
-        let mut name = self.key.to_string().replace('/', ".");
+        let mut name = String::with_capacity(NAME_BYTES_MAX);
+        name.push_str(self.kind().name());
+        if self.kind() != ObjectKind::Config {
+            name.push('.');
+            name.push_str(&blake3::Hash::from(self.key.id.0).to_hex());
+        }
         for time in [self.arrived].into_iter().chain(self.deleted) {
             write!(name, ".{}", time.0).expect("a string takes any text");
         }
-        ObjectName::parse(&name).expect("it has at most 116 letters, digits and dots")
+        ObjectName::parse(&name).expect("it is short, and has only letters, digits and dots")
     }
 
     pub(crate) const fn kind(self) -> ObjectKind {

@@ -1,7 +1,7 @@
 //! The lock of a copy, and what only its holder may do.
 //!
 //! A job owns the lock, not the future that waits for the job. So a later job never overlaps with that of a dropped future. All
-//! methods of [`CopyLock`] and [`LockedCopy`] block.
+//! methods of [`CopyLock`] and [`LockedCopy`] block, except [`CopyLock::run`].
 //!
 //! The lock orders the records and the names of files. Objects are written and synced before it, and are opened, read and freed after it.
 
@@ -59,6 +59,8 @@ pub(crate) struct LockedCopy<'l> {
     pub(crate) store: &'l ArchiveStore,
     pub(crate) id: CopyId,
     pub(crate) folder: Rc<dyn Folder>,
+    /// The directory of the store point, whose identity was checked for this job.
+    pub(super) root: Box<dyn Folder>,
     pub(crate) session: Session,
     pub(super) state: State,
     pub(super) writer: Writer,
@@ -79,7 +81,7 @@ impl ArchiveStore {
         self.run(move |_| work(&mut lock)).await
     }
 
-    async fn lock_copy(&self, copy: CopyId) -> Result<CopyLock, ArchiveRefusal> {
+    pub(crate) async fn lock_copy(&self, copy: CopyId) -> Result<CopyLock, ArchiveRefusal> {
         let guard = timeout(JOB_TIMEOUT, self.0.locks.of(copy).lock_owned()).await.map_err(|_| stalled())?;
         Ok(CopyLock { store: self.clone(), id: copy, _guard: guard })
     }
@@ -100,18 +102,7 @@ impl ArchiveStore {
         work: impl FnOnce(&mut LockedCopy<'_>) -> Result<T, StoreError> + Send + 'static,
         unlocked: impl FnOnce(&dyn Folder, T) -> U + Send + 'static,
     ) -> Result<U, ArchiveRefusal> {
-        let mut lock = self.lock_copy(copy).await?;
-        self.run(move |_| {
-            let mut copy = lock.open()?;
-            let result = work(&mut copy);
-            let folder = Rc::clone(&copy.folder);
-            let garbage = mem::take(&mut copy.garbage);
-            drop(copy);
-            drop(lock);
-            Temporary::remove_all(garbage, &*folder);
-            Ok(unlocked(&*folder, result?))
-        })
-        .await
+        self.lock_copy(copy).await?.run(work, unlocked).await
     }
 
     /// The directory of a complete copy, for reads without its lock.
@@ -121,6 +112,26 @@ impl ArchiveStore {
 }
 
 impl CopyLock {
+    /// The second half of [`ArchiveStore::in_copy_then`]. It does not block.
+    pub(crate) async fn run<T, U: Send + 'static>(
+        mut self,
+        work: impl FnOnce(&mut LockedCopy<'_>) -> Result<T, StoreError> + Send + 'static,
+        unlocked: impl FnOnce(&dyn Folder, T) -> U + Send + 'static,
+    ) -> Result<U, ArchiveRefusal> {
+        let store = self.store.clone();
+        let job = move |_: &ArchiveStore| {
+            let mut copy = self.open()?;
+            let result = work(&mut copy);
+            let folder = Rc::clone(&copy.folder);
+            let garbage = mem::take(&mut copy.garbage);
+            drop(copy);
+            drop(self);
+            Temporary::remove_all(garbage, &*folder);
+            Ok(unlocked(&*folder, result?))
+        };
+        store.run(job).await
+    }
+
     pub(crate) fn is_complete(&self) -> Result<bool, StoreError> {
         Ok(self.try_folder()?.is_some())
     }
@@ -131,7 +142,11 @@ impl CopyLock {
     }
 
     pub(crate) fn folder(&self) -> Result<Box<dyn Folder>, StoreError> {
-        self.try_folder()?.ok_or_else(|| {
+        self.folder_in(&*self.store.root()?)
+    }
+
+    fn folder_in(&self, root: &dyn Folder) -> Result<Box<dyn Folder>, StoreError> {
+        if_found(root.open(&self.store.name_of(self.id)))?.ok_or_else(|| {
             self.note_missing();
             Code::ArchiveNotHere.because(format!("the store point has no copy {}", self.id)).into()
         })
@@ -160,11 +175,13 @@ impl CopyLock {
     }
 
     pub(crate) fn open(&mut self) -> Result<LockedCopy<'_>, StoreError> {
-        let folder = self.folder()?;
+        let root = self.store.root()?;
+        let folder = self.folder_in(&*root)?;
         let mut copy = LockedCopy {
             store: &self.store,
             id: self.id,
             folder: folder.into(),
+            root,
             session: Session::default(),
             state: State::default(),
             writer: Writer::default(),

@@ -3,10 +3,14 @@
 
 use bursar_domain::{Timestamp, archive::CopyId};
 use bursar_protocol::{ArchiveRefusal, ObjectKind, PAGE_OBJECTS_MAX};
+use futures_util::future::try_join_all;
 use tracing::warn;
 
 use super::{ArchiveStore, LockedCopy};
 use crate::{object::with_other_sizes, state::Stored};
+
+/// So many measure at a time.
+const JOBS: usize = 4;
 
 /// How far a check has come.
 #[derive(Clone, Copy)]
@@ -29,14 +33,17 @@ impl ArchiveStore {
             let PackCheck { at, last } = *check;
             let page = move |copy: &mut LockedCopy<'_>| {
                 let packs = copy.catalogue().after(last).filter(|it| it.kind() == ObjectKind::Data && it.is_visible(at));
-                Ok(Vec::from_iter(packs.take(PAGE_OBJECTS_MAX).map(|pack| (pack.file, pack.entry.size))))
+                Ok(Vec::from_iter(packs.take(JOBS * PAGE_OBJECTS_MAX).map(|pack| (pack.file, pack.entry.size))))
             };
             let packs = self.in_copy(copy, page).await?;
             let Some(&(end, _)) = packs.last() else { return Ok(()) };
-            let is_last_page = packs.len() < PAGE_OBJECTS_MAX;
-            let folder = self.folder_of(copy).await?;
-            let short = self.run(move |_| Ok(with_other_sizes(&*folder, &packs))).await?;
-            self.find_damaged(copy, short.into_iter().filter(|name| !self.is_damaged(copy, name)).collect()).await?;
+            let is_last_page = packs.len() < JOBS * PAGE_OBJECTS_MAX;
+            let measure = |packs: &[(Stored, u64)]| {
+                let packs = packs.to_vec();
+                self.in_copy_then(copy, |_| Ok(()), move |folder, ()| with_other_sizes(folder, &packs))
+            };
+            let short = try_join_all(packs.chunks(PAGE_OBJECTS_MAX).map(measure)).await?.into_iter().flatten();
+            self.find_damaged(copy, short.filter(|name| !self.is_damaged(copy, name)).collect()).await?;
             if is_last_page {
                 return Ok(());
             }

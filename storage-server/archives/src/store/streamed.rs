@@ -3,10 +3,9 @@
 use bursar_domain::{Hash, archive::Generation};
 use bursar_net::{Folder, OpenFile};
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectInfo, ObjectName};
-use bytes::Bytes;
 use ring::digest::{Context, SHA256};
 
-use super::{ArchiveStore, Author, Limits, LockedCopy, Reservation, StoreError, collector::Temporary};
+use super::{AcceptedUpload, ArchiveStore, Author, Limits, LockedCopy, Reservation, StoreError, collector::Temporary};
 use crate::object::header;
 
 /// Clients that announce large objects and send slowly must not take the room of others.
@@ -23,16 +22,14 @@ pub(crate) struct StreamedUpload {
 }
 
 impl StreamedUpload {
-    fn write(&mut self, chunk: &[Bytes]) -> Result<(), StoreError> {
-        // One large write and one large input are faster for the disk and for BLAKE3.
-        let data = chunk.concat();
+    fn write(&mut self, data: &[u8]) -> Result<(), StoreError> {
         let unreserved = self.reservation.shortfall(data.len() as u64);
         if unreserved > 0 {
             self.reservation.grow(unreserved, self.limits, self.folder.space()?)?;
         }
-        self.blake3.update(&data);
-        self.sha256.update(&data);
-        self.file.append(&data)?;
+        self.blake3.update(data);
+        self.sha256.update(data);
+        self.file.append(data)?;
         self.reservation.count_written(data.len() as u64);
         Ok(())
     }
@@ -58,7 +55,7 @@ impl LockedCopy<'_> {
         let temporary = self.temporary()?;
         let mut file = self.folder.append_file(&temporary.name)?;
         file.append(&header(0, Hash::ZERO))?;
-        let folder = self.store.root()?.open(&self.id.to_string())?;
+        let folder = self.root.open(&self.id.to_string())?;
         Ok(StreamedUpload {
             temporary,
             folder,
@@ -70,14 +67,14 @@ impl LockedCopy<'_> {
         })
     }
 
-    pub(crate) fn commit_streamed(
+    pub(crate) fn accept_streamed(
         &mut self,
         upload: StreamedUpload,
         name: ObjectName,
         fence: Generation,
-    ) -> Result<(), StoreError> {
+    ) -> Result<AcceptedUpload, StoreError> {
         let object = ObjectInfo { name, size: upload.size(), hash: upload.hash() };
-        self.install(upload.temporary, upload.reservation, Author::Device { fence }, object)
+        self.accept(upload.temporary, upload.reservation, Author::Device { fence }, object)
     }
 }
 
@@ -85,7 +82,7 @@ impl ArchiveStore {
     pub(crate) async fn write_streamed(
         &self,
         mut upload: StreamedUpload,
-        chunk: Vec<Bytes>,
+        chunk: Vec<u8>,
     ) -> Result<StreamedUpload, ArchiveRefusal> {
         self.run(move |_| upload.write(&chunk).map(|()| upload)).await
     }
@@ -94,7 +91,7 @@ impl ArchiveStore {
     pub(crate) async fn finish_streamed(
         &self,
         mut upload: StreamedUpload,
-        chunk: Vec<Bytes>,
+        chunk: Vec<u8>,
         sha256: Option<Hash>,
     ) -> Result<StreamedUpload, ArchiveRefusal> {
         self.run(move |_| {

@@ -1,5 +1,7 @@
 //! Puts and deletes of objects.
 
+use std::io;
+
 use bursar_domain::{
     archive::{CopyId, Generation},
     store_point::Quota,
@@ -39,6 +41,15 @@ pub(crate) struct Upload {
     writer: ObjectWriter,
     reservation: Reservation,
     author: Author,
+}
+
+/// A complete and synced file that may become an object, while the lock of its copy is held.
+pub(crate) struct AcceptedUpload {
+    temporary: Temporary,
+    reservation: Reservation,
+    edit: Edit,
+    /// See [`Edit::Advance`].
+    advances: bool,
 }
 
 impl ArchiveStore {
@@ -133,10 +144,21 @@ impl LockedCopy<'_> {
     pub(super) fn install(
         &mut self,
         temporary: Temporary,
-        _until_counted: Reservation,
+        reservation: Reservation,
         author: Author,
         object: ObjectInfo,
     ) -> Result<(), StoreError> {
+        let upload = self.accept(temporary, reservation, author, object)?;
+        Ok(self.install_all(vec![upload])?)
+    }
+
+    pub(super) fn accept(
+        &mut self,
+        temporary: Temporary,
+        reservation: Reservation,
+        author: Author,
+        object: ObjectInfo,
+    ) -> Result<AcceptedUpload, StoreError> {
         self.check_put(author, &object)?;
         let advances = if self.state.has_object_journal() {
             !matches!(author, Author::Repair)
@@ -148,8 +170,23 @@ impl LockedCopy<'_> {
             Author::Device { .. } | Author::Merge { .. } => Edit::Put(new),
             Author::Repair => Edit::Repair(new),
         };
-        self.commit([edit].into_iter().chain(advances.then_some(Edit::Advance)).collect())?;
-        temporary.forget();
+        Ok(AcceptedUpload { temporary, reservation, edit, advances })
+    }
+
+    /// The uploads share their syncs. Their names must differ.
+    pub(crate) fn install_all(&mut self, uploads: Vec<AcceptedUpload>) -> io::Result<()> {
+        let advances = uploads.iter().any(|upload| upload.advances);
+        let mut edits = Vec::new();
+        let mut temporaries = Vec::new();
+        let mut reserved_until_counted = Vec::new();
+        for AcceptedUpload { temporary, reservation, edit, .. } in uploads {
+            edits.push(edit);
+            temporaries.push(temporary);
+            reserved_until_counted.push(reservation);
+        }
+        edits.extend(advances.then_some(Edit::Advance));
+        self.commit(edits)?;
+        temporaries.into_iter().for_each(Temporary::forget);
         Ok(())
     }
 

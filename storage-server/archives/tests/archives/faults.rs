@@ -16,6 +16,7 @@ pub const ENOSPC: i32 = 28;
 pub const EROFS: i32 = 30;
 pub const EBADMSG: i32 = 74;
 pub const EUCLEAN: i32 = 117;
+pub const SLOW_SYNC: Duration = Duration::from_millis(20);
 
 #[derive(Clone, Copy, Default)]
 pub enum Fault {
@@ -27,6 +28,8 @@ pub enum Fault {
     WritesFail(i32),
     NoFileSystemSync,
     DirectorySyncsFail,
+    /// Each takes [`SLOW_SYNC`] of real time.
+    FileSyncsAreSlow,
     /// The files in the shards can still be opened.
     ShardListingsFail,
     /// The process ends after so many operations on all its disks, counted by [`Work`].
@@ -259,6 +262,9 @@ impl OpenFile for WatchedFile {
     fn sync(&self) -> io::Result<()> {
         self.faults.count(0)?;
         self.faults.0.lock().unwrap().synced_files.push(self.name.clone());
+        if matches!(self.faults.get(), Fault::FileSyncsAreSlow) {
+            std::thread::sleep(SLOW_SYNC);
+        }
         self.file.sync()
     }
 }

@@ -11,19 +11,24 @@ use bursar_domain::{
     store_point::Quota,
 };
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectKey, ObjectKind};
-use bytes::Bytes;
 use tokio::time::Instant;
 
-use super::{Gate, Pass};
+use super::{
+    Gate, Pass,
+    batches::{Action, PendingWrite},
+    queues::QueueSlot,
+};
 use crate::{
     repository::{Chunks, Contents, quota::Room, rewrites::Authored},
+    service::Unfinished,
     state::Stored,
-    store::{Limits, LockedCopy, Priority, StoreError, StreamedUpload},
+    store::{AcceptedUpload, Limits, LockedCopy, Priority, StoreError, StreamedUpload},
 };
 
 /// A request that waits for the data of its client.
 pub(in crate::repository) struct Write {
     gate: Gate,
+    slot: QueueSlot,
     key: ObjectKey,
     /// The start of a put, or the end of the first step of a deletion.
     begun: Instant,
@@ -90,6 +95,7 @@ impl Gate {
 
     pub(super) async fn begin_put(self, key: ObjectKey, size: Option<u64>) -> Result<Write, ArchiveRefusal> {
         let begun = Instant::now();
+        let slot = self.store().write_queues().enter(self.copy);
         self.store().prepare_for(self.hosted.quota).await?;
         let begin = move |gate: &Self, copy: &mut LockedCopy<'_>, pass: Pass| {
             if key.kind == ObjectKind::Locks && pass.at().is_some() {
@@ -109,20 +115,19 @@ impl Gate {
             Ok(Step::Put { upload, room })
         };
         let step = self.enter(begin).await?;
-        Ok(Write { gate: self, key, begun, step })
+        Ok(Write { gate: self, slot, key, begun, step })
     }
 
-    async fn put(
+    /// Returns the upload when its file is complete and synced.
+    async fn receive(
         &self,
         key: ObjectKey,
-        begun: Instant,
         mut upload: StreamedUpload,
         room: Room,
+        unfinished: &mut Unfinished<'_>,
         body: &mut dyn Chunks,
-    ) -> Result<(), ArchiveRefusal> {
-        let permits = &self.repositories.0.permits;
-        let mut chunk_size = permits.for_upload();
-        let mut unfinished = permits.count_unfinished(self.copy.guid);
+    ) -> Result<StreamedUpload, ArchiveRefusal> {
+        let mut chunk_size = self.repositories.0.permits.for_upload();
         let mut received = Received::default();
         let mut chunk_bytes = || chunk_size.next().min(self.store().batching().bytes);
         let mut chunk = received.next(body, chunk_bytes()).await?;
@@ -139,19 +144,20 @@ impl Gate {
             return Err(self.enter(move |gate, copy, pass| gate.admit(copy, &pass, key, size)).await.err().unwrap_or(refusal));
         }
         let expected = (key.kind != ObjectKind::Config).then_some(key.id);
-        let upload = self.store().finish_streamed(upload, chunk, expected).await?;
-        self.enter(move |gate, copy, pass| gate.commit_put(copy, &pass, key, begun, upload)).await
+        self.store().finish_streamed(upload, chunk, expected).await
     }
 
-    fn commit_put(
+    /// Checks a put again, and chooses the name of its file. The caller commits it.
+    pub(super) fn accept_put(
         &self,
         copy: &mut LockedCopy<'_>,
         pass: &Pass,
         key: ObjectKey,
         begun: Instant,
         upload: StreamedUpload,
-    ) -> Result<(), StoreError> {
-        let (_, existing) = self.admit(copy, pass, key, upload.size())?;
+    ) -> Result<(Stored, AcceptedUpload), StoreError> {
+        let size = upload.size();
+        let (_, existing) = self.admit(copy, pass, key, size)?;
         if key.kind == ObjectKind::Locks {
             copy.update_merge_marker(pass.terms.fence)?;
         }
@@ -173,7 +179,17 @@ impl Gate {
                 session.rewrites.snapshot_stored(snapshot, catalogue.last_visible_snapshot(), is_locked);
             });
         }
-        copy.commit_streamed(upload, stored.name(), pass.terms.fence)?;
+        let upload = copy.accept_streamed(upload, stored.name(), pass.terms.fence)?;
+        if existing.is_none() {
+            copy.session.accepted.objects += 1;
+            copy.session.accepted.bytes += size;
+        }
+        Ok((stored, upload))
+    }
+
+    /// Updates the restore points and the session after a put was committed.
+    pub(super) fn conclude_put(&self, copy: &mut LockedCopy<'_>, pass: &Pass, stored: Stored) -> Result<(), StoreError> {
+        let key = stored.key;
         if key.kind == ObjectKind::Snapshots {
             copy.mark_restore_point(stored, &pass.terms, self.now())?;
             // A backup reads none of the packs that it refers to.
@@ -228,26 +244,30 @@ impl Gate {
     }
 
     pub(super) async fn begin_delete(self, key: ObjectKey) -> Result<Write, ArchiveRefusal> {
+        let slot = self.store().write_queues().enter(self.copy);
         self.enter(move |gate, copy, pass| gate.deletable(copy, &pass, key)).await?;
-        Ok(Write { gate: self, key, begun: Instant::now(), step: Step::Delete })
+        Ok(Write { gate: self, slot, key, begun: Instant::now(), step: Step::Delete })
     }
 
+    /// Returns the files that go to the trash. Without any, the deletion is complete: locks have no trash.
+    ///
     /// `age` was measured after `begun`, so the time that follows from both is never too late.
-    fn delete(
+    pub(super) fn accept_deletion(
         &self,
         copy: &mut LockedCopy<'_>,
         pass: &Pass,
         key: ObjectKey,
         age: Duration,
         begun: Instant,
-    ) -> Result<(), StoreError> {
+    ) -> Result<Vec<Stored>, StoreError> {
         copy.add_withheld_files(|file| file.key == key)?;
         let visible = self.deletable(copy, pass, key)?;
         if key.kind == ObjectKind::Locks {
             self.note_lock_deletion(copy, pass, key, !visible.is_empty());
         }
         if visible.is_empty() {
-            return Ok(copy.make_durable()?);
+            copy.make_durable()?;
+            return Ok(Vec::new());
         }
         if copy.session.recent_puts.has_one_within(key, age, begun) {
             return Err(Code::ServerBusy.because(format!("{key} may have been uploaded again during its deletion")).into());
@@ -263,14 +283,17 @@ impl Gate {
             }
             self.report_healing(copy, pass, key.kind);
             self.report_locks(copy);
-            return Ok(());
+            return Ok(Vec::new());
         }
         copy.session.has_deleted = true;
         copy.session.needed_quota = None;
-        copy.hide(visible, &pass.terms, self.now())?;
+        Ok(visible)
+    }
+
+    /// Reports a deletion whose files are now in the trash.
+    pub(super) fn conclude_deletion(&self, copy: &mut LockedCopy<'_>, pass: &Pass, key: ObjectKey) {
         self.record_access(pass, None, Some(key));
         self.report_healing(copy, pass, key.kind);
-        Ok(())
     }
 
     fn report_healing(&self, copy: &mut LockedCopy<'_>, pass: &Pass, deleted: ObjectKind) {
@@ -283,18 +306,20 @@ impl Gate {
 
 impl Write {
     pub(in crate::repository) async fn finish(self, body: &mut dyn Chunks) -> Result<Contents, ArchiveRefusal> {
-        let Self { gate, key, begun, step } = self;
+        let Self { gate, slot, key, begun, step } = self;
+        let commit = |action| slot.commit(PendingWrite { gate: gate.clone(), key, begun, action });
         match step {
             Step::Put { upload, room } => {
-                let stored = gate.put(key, begun, *upload, room, body).await;
+                let mut unfinished = gate.repositories.0.permits.count_unfinished(gate.copy.guid);
+                let stored = match gate.receive(key, *upload, room, &mut unfinished, body).await {
+                    Ok(upload) => commit(Action::Put(Box::new(upload))).await,
+                    Err(refusal) => Err(refusal),
+                };
                 gate.store().sweep().await;
                 stored?;
             }
             Step::DiscardLock => discard(body).await?,
-            Step::Delete => {
-                let age = receive_age(body).await?;
-                gate.enter(move |gate, copy, pass| gate.delete(copy, &pass, key, age, begun)).await?;
-            }
+            Step::Delete => commit(Action::Delete { age: receive_age(body).await? }).await?,
         }
         Ok(Contents::without_data(0))
     }
@@ -308,25 +333,20 @@ struct Received {
 }
 
 impl Received {
-    /// Collects the data for one job of the disk.
-    async fn next(&mut self, body: &mut dyn Chunks, chunk_bytes: usize) -> Result<Vec<Bytes>, ArchiveRefusal> {
-        // A piece keeps the whole buffer of its connection alive, so small ones are copied.
-        const SHARED_BYTES_MIN: usize = 4 << 10;
-        let end = self.bytes + chunk_bytes as u64;
+    /// Collects the data for one job. One large write and one large input are faster for the disk and for BLAKE3.
+    async fn next(&mut self, body: &mut dyn Chunks, chunk_bytes: usize) -> Result<Vec<u8>, ArchiveRefusal> {
         let mut chunk = Vec::new();
-        let mut small = Vec::new();
-        while self.bytes < end && !self.is_complete {
+        while chunk.len() < chunk_bytes && !self.is_complete {
             let bytes = body.next().await?.unwrap_or_default();
             self.bytes += bytes.len() as u64;
             self.is_complete = bytes.is_empty();
-            if bytes.len() < SHARED_BYTES_MIN {
-                small.extend_from_slice(&bytes);
-            } else {
-                chunk.extend((!small.is_empty()).then(|| Bytes::from(std::mem::take(&mut small))));
-                chunk.push(bytes);
+            if chunk.is_empty() {
+                // The last piece ends beyond the chunk.
+                chunk.reserve_exact(chunk_bytes + bytes.len());
             }
+            chunk.reserve_exact(bytes.len());
+            chunk.extend_from_slice(&bytes);
         }
-        chunk.extend((!small.is_empty()).then(|| Bytes::from(small)));
         Ok(chunk)
     }
 }

@@ -1,6 +1,7 @@
 //! The mirror of a restic repository.
 
 mod authentication;
+mod batches;
 mod damaged_trash;
 mod gaps;
 mod journals;
