@@ -3,6 +3,7 @@
 use std::{
     fs,
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 use anyhow::{Context, Result, ensure};
@@ -57,6 +58,11 @@ impl Fleet {
     /// The largest peak of resident memory of a storage server, in bytes.
     pub fn peak_memory(&self) -> Result<u64> {
         self.storage_servers.iter().try_fold(0, |peak, (_, server)| Ok(server.peak_memory()?.max(peak)))
+    }
+
+    /// The processor time of all storage servers.
+    pub fn cpu_time(&self) -> Result<Duration> {
+        self.storage_servers.iter().map(|(_, server)| server.cpu_time()).sum()
     }
 
     /// Kills the storage servers and starts them again.

@@ -1,6 +1,6 @@
 //! `rclone serve restic` with one repository in a local directory.
 
-use std::{path::Path, process::Command};
+use std::{path::Path, process::Command, time::Duration};
 
 use anyhow::{Context, Result};
 
@@ -35,6 +35,10 @@ impl Rclone {
         let repository = Repository::parse(&format!("rest:https://user:secret@{address}/"), &authority).context("invalid URL")?;
         repository.connect().await.with_context(|| log_tail(&log))?;
         Ok((Self { server, command, directory }, repository))
+    }
+
+    pub fn cpu_time(&self) -> Result<Duration> {
+        self.server.cpu_time()
     }
 
     /// Kills the process and starts it again.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{
     goals,
-    results::{CONCURRENT_MEBIBYTES, Concurrency, LISTINGS, Listing, Listings, ResticResults, Speeds, Target},
+    results::{CONCURRENT_MEBIBYTES, Concurrency, LISTINGS, Listing, Listings, ResticResults, Speed, Speeds, Target},
 };
 use crate::{
     environment::Environment,
@@ -30,12 +30,17 @@ fn figures(results: &ResticResults) -> String {
 fn speeds(speeds: &Speeds) -> Option<String> {
     let Speeds { mebibytes, rounds, .. } = speeds;
     let rate = |time: Duration| format!("{:.0}", *mebibytes as f64 / time.as_secs_f64());
-    let row = |target: Target| vec![target.to_string(), rate(speeds.of(target).backup), rate(speeds.of(target).restore)];
+    let per_gibibyte = |time: Duration| seconds(time.div_f64(*mebibytes as f64 / 1024.0));
+    let row = |target: Target| {
+        let Speed { backup, restore, backup_cpu } = speeds.of(target);
+        vec![target.to_string(), rate(backup), rate(restore), per_gibibyte(backup_cpu)]
+    };
+    let hashing = per_gibibyte(speeds.hashing);
     let caption = format!(
         "The speed of restic with {mebibytes} MiB of incompressible data, median of {rounds}. rclone neither syncs nor checks \
-         uploads; Bursar does both before it acknowledges one:"
+         uploads; Bursar does both before it acknowledges one. SHA-256 takes {hashing} s for each GiB:"
     );
-    section(&caption, &["server", "backup MiB/s", "restore MiB/s"], Target::ALL.map(row))
+    section(&caption, &["server", "backup MiB/s", "restore MiB/s", "servers' CPU s/GiB of backup"], Target::ALL.map(row))
 }
 
 fn concurrency(&Concurrency { backups, succeeded, retries, time, peak_memory }: &Concurrency) -> Option<String> {
@@ -59,7 +64,8 @@ mod tests {
     #[test]
     fn report_has_each_figure_and_the_limits_of_rclone() {
         let text = figures(&example()).split_whitespace().collect::<Vec<_>>().join(" ");
-        let parts = ["neither syncs nor checks", "home | 128 | 256 |", "| 200 | 198 | 7 | 9.00 | 64 |", "| 250.00 | 3000.00 |"];
+        let parts =
+            ["neither syncs nor checks", "home | 128 | 256 | 1.50 |", "| 200 | 198 | 7 | 9.00 | 64 |", "| 250.00 | 3000.00 |"];
         assert!(parts.iter().all(|part| text.contains(part)), "{text}");
     }
 }

@@ -49,6 +49,8 @@ pub struct Speeds {
     pub rounds: usize,
     /// In the order of [`Target::ALL`].
     pub medians: [Speed; 3],
+    /// The time that SHA-256 takes for the same number of bytes.
+    pub hashing: Duration,
 }
 
 impl Speeds {
@@ -63,6 +65,8 @@ impl Speeds {
 pub struct Speed {
     pub backup: Duration,
     pub restore: Duration,
+    /// The processor time of the servers during the backup.
+    pub backup_cpu: Duration,
 }
 
 /// Concurrent backups to one storage server.
@@ -94,11 +98,19 @@ pub struct Listing {
 
 #[cfg(test)]
 pub fn example() -> ResticResults {
-    let speed = |(backup, restore)| Speed { backup: Duration::from_secs(backup), restore: Duration::from_secs(restore) };
+    let speed = |seconds: [u64; 3]| {
+        let [backup, restore, backup_cpu] = seconds.map(Duration::from_secs);
+        Speed { backup, restore, backup_cpu }
+    };
     let listing = |warm| Listing { warm: Duration::from_millis(warm), after_restart: Duration::from_secs(3) };
     ResticResults {
         versions: "Bursar 1.0".into(),
-        speeds: Speeds { mebibytes: 2048, rounds: 3, medians: [(16, 6), (16, 8), (32, 8)].map(speed) },
+        speeds: Speeds {
+            mebibytes: 2048,
+            rounds: 3,
+            medians: [[16, 6, 4], [16, 8, 3], [32, 8, 8]].map(speed),
+            hashing: Duration::from_secs(2),
+        },
         concurrency: Concurrency {
             backups: 200,
             succeeded: 198,
