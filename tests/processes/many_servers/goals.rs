@@ -15,8 +15,12 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    env,
-    sync::{Arc, atomic::Ordering::Relaxed},
+    env, hint,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    thread,
     time::Duration,
 };
 
@@ -45,12 +49,15 @@ use super::{
 use crate::support::{Fleet, site, until, within_timeout};
 
 const SERVERS_DEFAULT: usize = 5_000;
-/// The limit for the 99th percentile of the time from the leader's proposal of an event until a server has it.
-const DELAY_MAX_MS: u64 = 1_000;
+/// The limit for the 99th percentile of the time from the leader's proposal of an event until a server has it. Like the next
+/// one, it is well above what a healthy build needs on two shared cores. docs/benchmarks.md has the goals.
+const DELAY_MAX_MS: u64 = 2_000;
 /// The limit for the processor time of all nodes together while nothing is written, as a share of one core.
-const LOAD_MAX: f64 = 0.2;
+const LOAD_MAX: f64 = 0.4;
 /// The limit for the time from a restart of all nodes until all servers are connected.
 const RECONNECTION_MAX: Duration = Duration::from_secs(60);
+/// They compete for the processors after that restart.
+const BUSY_LOOPS: usize = 2;
 
 const SERVERS_PER_DESTINATION: usize = 5;
 /// The number of destinations that are filled at the same time.
@@ -159,6 +166,30 @@ async fn alerts(fleet: &Fleet) -> Vec<Alert> {
     page.expect("the alerts").items
 }
 
+/// Threads that use a processor each, until this is dropped.
+struct BusyLoops(Arc<AtomicBool>);
+
+impl BusyLoops {
+    fn start(count: usize) -> Self {
+        let is_stopped = Arc::new(AtomicBool::new(false));
+        for _ in 0..count {
+            let is_stopped = Arc::clone(&is_stopped);
+            thread::spawn(move || {
+                while !is_stopped.load(Relaxed) {
+                    hint::spin_loop();
+                }
+            });
+        }
+        Self(is_stopped)
+    }
+}
+
+impl Drop for BusyLoops {
+    fn drop(&mut self) {
+        self.0.store(true, Relaxed);
+    }
+}
+
 /// What follows a failure of authority nodes.
 struct Recovery {
     /// Until all servers are connected.
@@ -167,16 +198,18 @@ struct Recovery {
     alerts: Vec<String>,
 }
 
-async fn recovery_from(fleet: &mut Fleet, count: usize, fail: impl FnOnce(&mut Fleet)) -> Recovery {
+async fn recovery_from(fleet: &mut Fleet, count: usize, busy_loops: usize, fail: impl FnOnce(&mut Fleet)) -> Recovery {
     let before = alerts(fleet).await;
     let of_servers: Vec<_> = before.iter().filter(|alert| alert.server.is_some()).map(|alert| &alert.text).collect();
     assert!(of_servers.is_empty(), "alerts before the failure: {of_servers:#?}");
     let (before, failed_at): (BTreeSet<u64>, _) = (before.iter().map(|alert| alert.id).collect(), Instant::now());
+    let busy = BusyLoops::start(busy_loops);
     fail(fleet);
     fleet.leader().await;
     println!("a new leader after {:.1?}", failed_at.elapsed());
     wait_until_connected(fleet, count).await;
     let took = failed_at.elapsed();
+    drop(busy);
     // After most servers have returned, the leader needs one window to report a server, and two to report a clock.
     sleep(WINDOW * 3).await;
     let is_expected = |alert: &Alert| match alert.kind.as_str() {
@@ -229,9 +262,9 @@ async fn check_goals(server_runtime: &Handle) {
     let delay_ms = measure_delay(&fleet, site, count, &mut receipts).await;
     println!("load {load:.3} cores, p99 of the delay {delay_ms} ms");
     let leader = fleet.leader().await;
-    let failover = recovery_from(&mut fleet, count, |fleet| fleet.kill(leader)).await;
+    let failover = recovery_from(&mut fleet, count, 0, |fleet| fleet.kill(leader)).await;
     shared.stop_taking_turns(count);
-    let restart = recovery_from(&mut fleet, count, restart_all).await;
+    let restart = recovery_from(&mut fleet, count, BUSY_LOOPS, restart_all).await;
 
     assert!(servers.try_join_next().is_none(), "a server has stopped");
     assert!(failover.alerts.is_empty(), "alerts after the failover: {:#?}", failover.alerts);

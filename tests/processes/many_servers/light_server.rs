@@ -27,6 +27,7 @@ use bursar_protocol::{
 use serde_bytes::ByteBuf;
 use tokio::{
     sync::{Semaphore, mpsc},
+    task::yield_now,
     time::{Instant, sleep, sleep_until, timeout},
 };
 
@@ -46,6 +47,8 @@ const ROUND_MAX: Duration = Duration::from_secs(60);
 /// thousands of concurrent TLS handshakes would all exceed their timeout.
 const CONTROL_DIALS_MAX: usize = 128;
 const FEED_DIALS_MAX: usize = 32;
+/// See [`Shared::wait_for_processor`].
+const DIAL_STARTS_MAX: usize = 16;
 /// The store points in a heartbeat.
 const STORE_POINTS: u64 = 4;
 
@@ -58,6 +61,7 @@ pub struct Shared {
     receipts: mpsc::UnboundedSender<Receipt>,
     control_dials: Semaphore,
     feed_dials: Semaphore,
+    dial_starts: Semaphore,
 }
 
 /// Records that a server has received. They stay encoded: decoding them would delay the other servers.
@@ -71,7 +75,21 @@ pub struct Receipt {
 impl Shared {
     pub fn new(receipts: mpsc::UnboundedSender<Receipt>) -> Self {
         let (control_dials, feed_dials) = (Semaphore::new(CONTROL_DIALS_MAX), Semaphore::new(FEED_DIALS_MAX));
-        Self { settled: AtomicU64::new(0), heartbeats: AtomicU64::new(0), receipts, control_dials, feed_dials }
+        Self {
+            settled: AtomicU64::new(0),
+            heartbeats: AtomicU64::new(0),
+            receipts,
+            control_dials,
+            feed_dials,
+            dial_starts: Semaphore::new(DIAL_STARTS_MAX),
+        }
+    }
+
+    /// A real server has its own processor, so other servers do not make it miss its timeout. Here, a dial starts only after the
+    /// tasks that are ready have run. That does not limit how many dials wait for the nodes.
+    async fn wait_for_processor(&self) {
+        let _permit = self.dial_starts.acquire().await.expect("the semaphore is never closed");
+        yield_now().await;
     }
 
     /// From now on, this many servers can connect at the same time.
@@ -136,6 +154,7 @@ impl LightServer {
                 *last = (*last + 1) % self.nodes.len();
                 let (node, address) = &self.nodes[*last];
                 let _permit = dials.acquire().await.expect("the semaphore is never closed");
+                self.shared.wait_for_processor().await;
                 if let Ok(link) = self.dialer.dial(address, Member::authority(node.0), None, lane, DIAL_TIMEOUT).await {
                     return link;
                 }
