@@ -142,6 +142,7 @@ struct Shared {
     suffix: &'static str,
     batching: Batching,
     jobs: Arc<Semaphore>,
+    pack_jobs: Arc<Semaphore>,
     locks: Arc<CopyLocks>,
     write_queues: WriteQueues,
     /// Only one transfer from another copy at a time writes into a copy.
@@ -165,6 +166,7 @@ impl Shared {
             suffix: "",
             batching: Batching::default(),
             jobs: Arc::new(Semaphore::new(JOBS_MAX)),
+            pack_jobs: Arc::new(Semaphore::new(pack_sizes::JOBS)),
             locks: Arc::default(),
             write_queues: WriteQueues::default(),
             transfers: CopyLocks::default(),

@@ -9,7 +9,8 @@
 //! - The work of a server: it neither applies nor stores events.
 //! - The TLS handshakes with which servers probe the nodes and check for clones.
 //! - Store points: heartbeats have their capacities, but the ledger has none.
-//! - The full burst of connections after a failover: the servers take turns. After a restart of the authority, they do not.
+//! - The full burst of connections after a failover: the servers take turns. After a restart of the authority, they dial
+//!   as fast as this process can.
 //!
 //! The delay of an event includes the time that this process needs to read it from all connections.
 
@@ -56,7 +57,7 @@ const DELAY_MAX_MS: u64 = 2_000;
 const LOAD_MAX: f64 = 0.4;
 /// The limit for the time from a restart of all nodes until all servers are connected.
 const RECONNECTION_MAX: Duration = Duration::from_secs(60);
-/// They compete for the processors after that restart.
+/// The number of threads that compete for the processors after that restart.
 const BUSY_LOOPS: usize = 2;
 
 const SERVERS_PER_DESTINATION: usize = 5;

@@ -1,7 +1,8 @@
-//! Lets the TLS handshakes of a port that have begun finish before further ones begin.
+//! Admission control for the TLS handshakes of a port: those that have begun finish before further ones begin.
 //!
 //! After an outage, thousands of clients connect at once. If they shared the processors evenly, all would exceed their timeouts and
-//! start again. So only a few handshakes begin in each round of the scheduler. The newest client is next, because it will wait longest.
+//! start again. So only a few handshakes begin in each round of the scheduler. The newest client is next, because it has the most
+//! time left before its timeout.
 //!
 //! A turn never includes a wait for the network, so slow or stalled clients delay no others.
 
@@ -34,7 +35,7 @@ struct Turn<'h> {
 }
 
 impl Handshakes {
-    /// Call it when the hello of the client has arrived.
+    /// Call it when the first byte has arrived. If the rest of the hello is late, it is handled without a turn.
     pub(super) async fn run<T>(&self, handshake: impl Future<Output = T>) -> T {
         let mut handshake = pin!(handshake);
         let turn = self.wait_for_turn().await;

@@ -341,7 +341,7 @@ impl Received {
             self.bytes += bytes.len() as u64;
             self.is_complete = bytes.is_empty();
             if chunk.is_empty() {
-                // The last piece ends beyond the chunk.
+                // Leave room for the last piece, which can exceed `chunk_bytes`.
                 chunk.reserve_exact(chunk_bytes + bytes.len());
             }
             chunk.reserve_exact(bytes.len());
