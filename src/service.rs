@@ -74,13 +74,20 @@ impl StartError {
 pub(crate) struct Service {
     role: Owner,
     pub directory: PathBuf,
-    /// Set if this process has started it without systemd.
-    child: Option<Child>,
+    process: Process,
+}
+
+/// What [`Service::start`] has found or done without systemd.
+enum Process {
+    Unknown,
+    /// It held the lock of the directory. A killed process does that until the kernel has ended it.
+    Found,
+    Started(Child),
 }
 
 impl Service {
     pub fn new(role: Owner, directory: &Path) -> Self {
-        Self { role, directory: directory.to_owned(), child: None }
+        Self { role, directory: directory.to_owned(), process: Process::Unknown }
     }
 
     /// The package's unit for this directory, if systemd can run it.
@@ -108,9 +115,11 @@ impl Service {
         if let Some(unit) = self.unit() {
             return enable(unit);
         }
-        if !self.is_running(world) {
-            self.child = Some(self.spawn().map_err(|source| StartError::Spawn { program: "this program", source })?);
-        }
+        self.process = if self.is_running(world) {
+            Process::Found
+        } else {
+            Process::Started(self.spawn().map_err(|source| StartError::Spawn { program: "this program", source })?)
+        };
         Ok(())
     }
 
@@ -118,11 +127,15 @@ impl Service {
         matches!(world.files.lock_unchanged(&self.directory.join(LOCK_FILE)), Err(FileError::Locked { .. }))
     }
 
-    /// Fails if the process that [`start`](Self::start) has started has ended.
-    pub fn require_alive(&mut self) -> Result<(), StartError> {
-        match self.child.as_mut().map(Child::try_wait) {
-            Some(Ok(Some(_))) => Err(StartError::Ended { directory: self.directory.clone(), log: self.log() }),
-            _ => Ok(()),
+    /// Fails if the process that [`start`](Self::start) has started has ended. One that it has only found is replaced instead.
+    pub fn keep_alive(&mut self, world: &World) -> Result<(), StartError> {
+        match &mut self.process {
+            Process::Unknown => Ok(()),
+            Process::Found => self.start(world),
+            Process::Started(child) => match child.try_wait() {
+                Ok(Some(_)) => Err(StartError::Ended { directory: self.directory.clone(), log: self.log() }),
+                Ok(None) | Err(_) => Ok(()),
+            },
         }
     }
 

@@ -200,8 +200,8 @@ impl<'m> Machine<'m> {
     ) -> Result<(), SetupError> {
         let deadline = Instant::now() + TIMEOUT;
         loop {
-            self.node.require_alive()?;
-            self.server.require_alive()?;
+            self.node.keep_alive(self.world)?;
+            self.server.keep_alive(self.world)?;
             if holds().await? {
                 return Ok(());
             }

@@ -80,6 +80,27 @@ async fn setup_leads_to_a_backup_and_can_be_repeated() {
     machine.shell.assert_fails(1, &machine.setup(), &["has ended", "storage.log"]);
 }
 
+/// A killed process holds its lock until the kernel has ended it. Here, a stopped one holds it until setup has used it for a while.
+#[test]
+fn setup_replaces_a_process_that_was_still_ending() {
+    let machine = Machine::new();
+    machine.shell.output_of(&machine.setup());
+    let node = machine.shell.output_of("cat fleet/authority/lock");
+    let node = node.trim();
+    let api_port = machine.first_port + 2;
+
+    let printed = machine.shell.output_of(&format!(
+        "kill -STOP {node}
+        {} &
+        until ss -Htnp 'dport = :{api_port}' | grep -q \"pid=$!,\"; do kill -0 $! || exit 1; done
+        kill -KILL {node}
+        wait $!",
+        machine.setup()
+    ));
+
+    assert!(printed.contains("ready for backups"), "{printed}");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn setup_continues_after_a_kill_at_each_step() {
     let steps =
