@@ -7,14 +7,19 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-ssize_t read(int fd, void *bytes, size_t count) {
+static int includes_bad_sector(int fd, off_t offset, size_t count) {
     struct stat status;
-    if (fstat(fd, &status) == 0 && S_ISREG(status.st_mode) && (status.st_mode & S_ISVTX)) {
-        off_t offset = lseek(fd, 0, SEEK_CUR), middle = status.st_size / 2;
-        if (offset <= middle && middle < offset + (off_t)count) {
-            errno = EIO;
-            return -1;
-        }
+    if (fstat(fd, &status) != 0 || !S_ISREG(status.st_mode) || !(status.st_mode & S_ISVTX)) {
+        return 0;
     }
-    return syscall(SYS_read, fd, bytes, count);
+    off_t middle = status.st_size / 2;
+    return offset <= middle && middle < offset + (off_t)count;
+}
+
+ssize_t pread64(int fd, void *bytes, size_t count, off64_t offset) {
+    if (includes_bad_sector(fd, offset, count)) {
+        errno = EIO;
+        return -1;
+    }
+    return syscall(SYS_pread64, fd, bytes, count, offset);
 }

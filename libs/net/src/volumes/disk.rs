@@ -4,15 +4,15 @@ use std::fs::{self, File};
 use std::io::{self, Read, Seek, Write};
 use std::num::NonZeroU64;
 use std::os::fd::OwnedFd;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
-use rustix::buffer::spare_capacity;
 use rustix::fs::{
     Advice, AtFlags, CWD, Dir, FileType, Mode, OFlags, RenameFlags, fadvise, fstat, fstatfs, fstatvfs, fsync, mkdirat, openat,
     renameat, renameat_with, statat, syncfs, unlinkat,
 };
-use rustix::io::{Errno, pread, retry_on_intr};
+use rustix::io::Errno;
 use rustix::process::geteuid;
 
 use super::{Folder, OpenFile, Space, Volumes};
@@ -242,15 +242,8 @@ impl OpenFile for DiskFile {
     }
 
     fn read_at(&self, offset: u64, bytes: usize) -> io::Result<Vec<u8>> {
-        // Unlike `read_exact_at`, this needs no zeroed buffer.
-        let mut contents = Vec::with_capacity(bytes);
-        while contents.len() < bytes {
-            let next = offset + contents.len() as u64;
-            if retry_on_intr(|| pread(&self.file, spare_capacity(&mut contents), next))? == 0 {
-                return Err(io::ErrorKind::UnexpectedEof.into());
-            }
-        }
-        contents.truncate(bytes);
+        let mut contents = vec![0; bytes];
+        self.file.read_exact_at(&mut contents, offset)?;
         Ok(contents)
     }
 
