@@ -103,6 +103,7 @@ impl LaggingCluster {
         for id in fleet.ids() {
             fleet.restart(id);
         }
+        fleet.leader().await;
         let client = fleet.client();
         suppress_node_down_alerts(&fleet).await;
         for number in 0..DESTINATIONS {
