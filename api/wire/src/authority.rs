@@ -4,7 +4,6 @@ pub mod activity;
 pub mod backups;
 pub mod certificates;
 pub mod cluster;
-pub mod invitation;
 pub mod license;
 pub mod operations;
 pub mod retention;

@@ -3,6 +3,7 @@
 //! Each object kind has its own module. Response types are created from the state by `of`; request types are converted into
 //! commands of the domain by `command`. The doc comments of the types and fields are the descriptions in the OpenAPI document.
 //! The files are grouped by subject, like those of the domain, but every module is exported at the root of the crate.
+//! What machines also exchange with each other is defined in `bursar-protocol`, and exported again here.
 //!
 //! Conventions: times are RFC 3339 strings in UTC with milliseconds; positions in the history are cursors, `<epoch>-<revision>`;
 //! secrets are of type [`Secret`], which logs never show.
@@ -29,21 +30,20 @@ pub use archiving::{
 };
 #[doc(hidden)]
 pub use archiving::{device_protection, report};
-pub use authority::{
-    activity, backups, certificates, cluster, invitation, license, operations, retention, status, support_bundle,
-};
+pub use authority::{activity, backups, certificates, cluster, license, operations, retention, status, support_bundle};
 pub use format::{csv, durations, numbers, sizes, times, wording};
 pub use http::{cookie, limits, page, problem, query};
 pub use identity::{access, credentials, identity_providers, roles, session, single_sign_on, tokens, users};
 pub use ledger::{events, export, history, objects, timeline};
-pub use topology::{capacity, connection_string, destinations, fleet_map, forecast, servers, sites, store_points};
+pub use topology::{capacity, destinations, fleet_map, forecast, servers, sites, store_points};
 pub use upgrading::{device_groups, devices, release_keys, releases, upgrades};
-pub use values::{password, secret};
+pub use values::password;
 
 /// The former name of [`test_messages`].
 pub use alerting::test_messages as channel_tests;
 
 pub use bursar_net::text;
+pub use bursar_protocol::{connection_string, invitation, secret};
 pub use client::{Client, ClientError};
 pub use connection_string::{ConnectionString, ConnectionStringError};
 pub use credentials::Credentials;

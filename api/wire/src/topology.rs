@@ -1,7 +1,6 @@
 //! Where archives are stored: sites, destinations, storage servers and store points.
 
 pub mod capacity;
-pub mod connection_string;
 pub mod destinations;
 pub mod fleet_map;
 pub mod forecast;

@@ -1,4 +1,3 @@
 //! Values that logs never show.
 
 pub mod password;
-pub mod secret;

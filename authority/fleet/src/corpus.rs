@@ -6,8 +6,7 @@
 use std::collections::BTreeMap;
 
 use bursar_domain::{AuthorityNodeId, ServerGuid, ServerId, StorePointId, Timestamp, hash::hex};
-use bursar_protocol::{Capacity, Heartbeat, MemberId, PortRole, ProbeOutcome, ProbeReport, Probed};
-use bursar_wire::servers::NodeDisk;
+use bursar_protocol::{Capacity, Heartbeat, MemberId, PortRole, ProbeOutcome, ProbeReport, Probed, servers::NodeDisk};
 use bytes::Bytes;
 
 use crate::{

@@ -5,14 +5,14 @@ use std::{collections::BTreeMap, sync::Arc};
 use bursar_domain::{AuthorityNodeId, DestinationId, ServerGuid, ServerId};
 use bursar_macros::boxed;
 use bursar_net::{Address, Admission, Blocking, Cloned, Dialer, Instance, LaneHandler, WallClock};
-use bursar_protocol::Examined;
-use bursar_raft::Node;
-use bursar_wire::{
-    ConnectionString,
+use bursar_protocol::{
+    Examined,
+    connection_string::ConnectionString,
     servers::{
         ContactError, ExamineError, FleetCounters, Inspection, NodeDisk, ObservationsError, PortProbes, ServerObservations,
     },
 };
+use bursar_raft::Node;
 use tokio::{
     sync::{Semaphore, watch},
     time::Instant,

@@ -1,7 +1,7 @@
 //! Queries for the leader's observations. They work on any node.
 
 use bursar_domain::ServerId;
-use bursar_wire::servers::ObservationsError;
+use bursar_protocol::servers::ObservationsError;
 use tokio::time::Instant;
 
 use crate::{

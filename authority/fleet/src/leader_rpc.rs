@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use bursar_domain::{AuthorityNodeId, ServerGuid, ServerId};
 use bursar_net::{FrameError, frame};
-use bursar_protocol::{Heartbeat, ProbeReport};
-use bursar_wire::servers::NodeDisk;
+use bursar_protocol::{Heartbeat, ProbeReport, servers::NodeDisk};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_bytes::ByteBuf;

@@ -4,8 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use bursar_domain::{Cursor, ServerId, server::Server, text};
 use bursar_net::{Address, CallError, Caller, DialError, Dialer, Lane, Link, Member, StoreId};
-use bursar_protocol::{AuthorityRequest, AuthorityResponse, Examined, Probed};
-use bursar_wire::servers::ExamineError;
+use bursar_protocol::{AuthorityRequest, AuthorityResponse, Examined, Probed, servers::ExamineError};
 use tokio::time::Instant;
 
 /// Timeout of one connection attempt.

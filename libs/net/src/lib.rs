@@ -10,7 +10,7 @@
 //! | connection security | [`Transport`] | [`TlsTransport`] |
 //! | server side of TLS | [`Acceptor`] | [`TlsAcceptor`] |
 //! | client side of TLS | [`Connector`], [`PinnedConnector`] | [`TlsConnector`], [`TlsPinnedConnector`] |
-//! | requests to other HTTP servers | [`HttpClient`] | `NetworkSender` of `bursar-notify` |
+//! | requests to other HTTP servers | [`HttpClient`] | `NetworkSender` of `bursar-notify`, with `bursar-outbound` |
 //! | blocking work | [`Blocking`], [`Worker`] | [`ThreadBlocking`], [`DetachedThreads`] |
 //! | files of data directories | [`Files`] | [`DiskFiles`] |
 //! | disks for archives | [`Volumes`], [`Folder`] | [`DiskVolumes`] |
@@ -26,64 +26,42 @@
 //! Measure durations with [`tokio::time::Instant`], which a simulation can pause. Start tasks only through [`tasks`], so that a
 //! simulation can end all tasks of a machine. Places where a crash is most critical are marked with [`point!`].
 
-mod address;
-mod blocking;
-mod call;
-mod clock;
-mod connections;
-#[cfg(test)]
-mod corpus;
-mod descriptors;
-mod dial;
-mod entropy;
-#[cfg(feature = "simulation")]
-pub mod fault_injector;
-mod files;
-pub mod frame;
-mod handshake;
-mod http_client;
-mod identity;
-mod instance;
-mod license;
-mod network;
-mod password;
-mod peer_server;
-mod point;
-mod server;
-pub mod shell;
-mod shutdown;
-pub mod tasks;
-pub mod text;
-pub mod tls;
-mod totp;
-mod volumes;
+mod disk;
+mod peers;
+mod runtime;
+mod secrets;
+mod strings;
+mod transport;
 
-pub use address::{Address, AddressError};
-pub use blocking::{Blocking, DetachedThreads, Job, JobLost, ThreadBlocking, Worker, panic_message};
-pub use call::{AnswerError, CallError, Caller, answer};
-pub use clock::{SystemClock, WallClock};
-pub use connections::{Activity, ConnectionCounts, ConnectionLimits, ConnectionMeter, Work};
-pub use descriptors::raise_open_files_limit;
-pub use dial::{DeviceDialer, DialError, Dialer, JoinDialer, Link};
-pub use entropy::{Entropy, SystemEntropy};
-pub use files::{
+pub use peers::frame;
+#[cfg(feature = "simulation")]
+pub use runtime::fault_injector;
+pub use runtime::tasks;
+pub use strings::{shell, text};
+pub use transport::tls;
+
+pub use disk::files::{
     CheckedSettings, DirectoryBase, DirectoryFault, DiskFiles, FileError, FileLock, Files, FormatError, SETTINGS_FILE,
     SettingsError, from_versioned_toml, read_partial_settings, read_settings, read_versioned_toml, settings_to_toml,
     to_versioned_toml, write_settings,
 };
+pub use disk::volumes::{DiskVolumes, Folder, OpenFile, Space, Volumes, find_unmounted};
 pub use frame::{FRAME_BYTES_MAX, FrameError, FrameReader, FrameWriter};
-pub use handshake::{
+pub use peers::call::{AnswerError, CallError, Caller, answer};
+pub use peers::dial::{DeviceDialer, DialError, Dialer, JoinDialer, Link};
+pub use peers::handshake::{
     Admission, HandshakeError, Hello, HelloReply, Lane, LocalNode, PROTOCOL, Refusal, RefusalCode, introduce, receive_hello,
 };
-pub use http_client::{HttpClient, HttpRequest, HttpResponse};
-pub use identity::{ClusterId, IdentityError, Member, PeerIdentity, Role, StoreId};
-pub use instance::{CLONE_CHECK_INTERVAL, Cloned, Instance};
-pub use license::{LicenseKeyError, LicenseProof, MasterLicenseKey};
-pub use network::{BoxedStream, ByteStream, Listener, Network, TcpNetwork};
-pub use password::{HashCost, PasswordHasher};
-pub use peer_server::{LaneHandler, PeerPort, serve_peers};
-pub use server::{Connection, ConnectionHandler, serve};
-pub use shutdown::{Shutdown, ShutdownTrigger, shutdown_channel};
+pub use peers::identity::{ClusterId, IdentityError, Member, PeerIdentity, Role, StoreId};
+pub use peers::instance::{CLONE_CHECK_INTERVAL, Cloned, Instance};
+pub use peers::peer_server::{LaneHandler, PeerPort, serve_peers};
+pub use runtime::blocking::{Blocking, DetachedThreads, Job, JobLost, ThreadBlocking, Worker, panic_message};
+pub use runtime::clock::{SystemClock, WallClock};
+pub use runtime::entropy::{Entropy, SystemEntropy};
+pub use runtime::shutdown::{Shutdown, ShutdownTrigger, shutdown_channel};
+pub use secrets::license::{LicenseKeyError, LicenseProof, MasterLicenseKey};
+pub use secrets::password::{HashCost, PasswordHasher};
+pub use secrets::totp::TotpKey;
 pub use tasks::TaskSet;
 pub use tls::{
     Acceptor, ActiveCredentials, AuthorityFacts, CertificateAuthority, CertificateError, CertificateFacts, CertificateFiles,
@@ -92,5 +70,9 @@ pub use tls::{
     Secured, SelfSignedCertificate, SubjectName, TlsAcceptor, TlsConnector, TlsPinnedConnector, TlsTransport, Transport, Trust,
     TrustError, VerifiedIdentity,
 };
-pub use totp::TotpKey;
-pub use volumes::{DiskVolumes, Folder, OpenFile, Space, Volumes, find_unmounted};
+pub use transport::address::{Address, AddressError};
+pub use transport::connections::{Activity, ConnectionCounts, ConnectionLimits, ConnectionMeter, Work};
+pub use transport::descriptors::raise_open_files_limit;
+pub use transport::http_client::{HttpClient, HttpRequest, HttpResponse};
+pub use transport::network::{BoxedStream, ByteStream, Listener, Network, TcpNetwork};
+pub use transport::server::{Connection, ConnectionHandler, serve};

@@ -3,7 +3,6 @@
 //! [`render`] turns a row of the outbox into a [`Message`], without I/O. A [`Sender`] makes one attempt to deliver it:
 //! [`NetworkSender`] in production, a lossy one in simulations. Order, retries and their records belong to the outbox in the ledger.
 
-mod line;
 mod network_sender;
 pub mod render;
 mod sender;

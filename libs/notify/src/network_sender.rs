@@ -1,7 +1,5 @@
 //! The sender that connects to real servers.
 
-mod connect;
-mod http;
 mod mime;
 mod oauth;
 mod smtp;
@@ -11,16 +9,13 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use bursar_net::{Blocking, HttpClient, HttpRequest, HttpResponse, Network, WallClock};
+use bursar_outbound::{OutboundError, Route, http};
 use tokio::time::timeout;
 
-use crate::{Attempt, Message, Options, Payload, Secret, SendError, Sender, line::one_line};
+use crate::{Attempt, Message, Options, Payload, Secret, SendError, Sender};
 
 /// Timeout of an attempt, from resolving the host name to the server's last answer.
 pub const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
-/// Timeout for what follows the server's decision: the answer to `QUIT`, or the body of a response.
-const CLOSING_TIMEOUT: Duration = Duration::from_secs(1);
-/// The characters of a server's text that are kept.
-const QUOTE_CHARS_MAX: usize = 200;
 
 /// Sends mail with SMTP and webhooks with HTTP/1.1, each message on a connection of its own.
 pub struct NetworkSender {
@@ -38,20 +33,23 @@ struct Sending<'s> {
     options: &'s Options,
 }
 
-/// How a server is reached.
-#[derive(Clone, Copy)]
-struct Route<'r> {
-    sender: &'r NetworkSender,
-    ca_certificate: Option<&'r str>,
-    proxy: Option<&'r str>,
-    /// The kind of object that has these settings, for errors.
-    owner: &'static str,
+impl NetworkSender {
+    /// Without a proxy, and with the certificate authorities of the system.
+    fn route(&self, owner: &'static str) -> Route<'_> {
+        Route { network: &*self.network, clock: &self.clock, blocking: &self.blocking, ca_certificate: None, proxy: None, owner }
+    }
 }
 
 impl<'s> Sending<'s> {
     fn route(self) -> Route<'s> {
-        let (ca_certificate, proxy) = (self.message.ca_certificate.as_deref(), self.options.proxy.as_ref().map(Secret::expose));
-        Route { sender: self.sender, ca_certificate, proxy, owner: "channel" }
+        let proxy = self.options.proxy.as_ref().map(Secret::expose);
+        Route { ca_certificate: self.message.ca_certificate.as_deref(), proxy, ..self.sender.route("channel") }
+    }
+}
+
+impl From<OutboundError> for SendError {
+    fn from(error: OutboundError) -> Self {
+        Self::Retry(error.to_string())
     }
 }
 
@@ -81,12 +79,7 @@ impl Sender for NetworkSender {
 #[async_trait]
 impl HttpClient for NetworkSender {
     async fn request(&self, request: HttpRequest<'_>) -> Result<HttpResponse, String> {
-        let route = Route { sender: self, ca_certificate: request.ca_certificate, proxy: request.proxy, owner: "provider" };
+        let route = Route { ca_certificate: request.ca_certificate, proxy: request.proxy, ..self.route("provider") };
         http::fetch(route, request).await.map_err(|error| error.to_string())
     }
-}
-
-/// The text of a server or a library, made safe for logs, terminals and the ledger.
-fn quote(text: &str) -> String {
-    one_line(text, QUOTE_CHARS_MAX).trim_end_matches('.').to_owned()
 }

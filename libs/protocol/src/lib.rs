@@ -21,6 +21,8 @@
 //! its join token on that lane of the peer port.
 //! The check for cloned data directories is the same for both roles: see [`bursar_net::Instance`].
 //!
+//! Before a machine is a member, a person carries one line between it and the cluster: a [`connection_string`] or an [`invitation`].
+//!
 //! Requests are sent by [`bursar_net::Caller`] and answered by [`bursar_net::answer`]. The client sets the timeout of each
 //! request. The messages are encoded as MessagePack; `tests/corpus/messages.txt` has an example of each.
 
@@ -28,13 +30,17 @@ mod archives;
 mod certificates;
 mod checks;
 mod cluster_keys;
+pub mod connection_string;
 mod feed;
 mod files;
+pub mod invitation;
 mod joining;
 mod mirrors;
 mod probes;
 mod reports;
 mod repositories;
+pub mod secret;
+pub mod servers;
 mod tickets;
 mod upgrades;
 

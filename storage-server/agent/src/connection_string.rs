@@ -2,7 +2,10 @@
 
 use bursar_domain::{Timestamp, hash::hex, server::ProgramFacts};
 use bursar_net::{Entropy, WallClock};
-use bursar_wire::{ConnectionString, Secret, connection_string::LIFETIME_MS};
+use bursar_protocol::{
+    connection_string::{ConnectionString, LIFETIME_MS},
+    secret::Secret,
+};
 
 use crate::{
     directory::{DataDirectory, DirectoryError, Server},

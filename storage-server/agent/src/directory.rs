@@ -30,12 +30,9 @@
 mod certificates;
 mod error;
 
-use std::{
-    collections::BTreeSet,
-    path::Path,
-    sync::{Arc, Mutex},
-};
+use std::{collections::BTreeSet, path::Path, sync::Arc};
 
+use bursar_archives::scheduler::OwnDisk;
 use bursar_artifacts::ArtifactStore;
 use bursar_domain::{Hash, StorePointId};
 use bursar_installer::UpgradeSettings;
@@ -47,7 +44,7 @@ use tokio::sync::watch;
 
 use crate::{
     identity::Identity,
-    member::{FirstPositionFile, FleetProjection, OwnFolder, ScrubPositions},
+    member::{FirstPositionFile, FleetProjection},
     membership::{Membership, MembershipFault, MembershipFile},
     projection_file::ProjectionFile,
     settings::{Settings, SettingsFault},
@@ -277,16 +274,16 @@ impl DataDirectory {
         )
     }
 
-    pub(crate) fn inventory_duplicates(&self) -> OwnFolder {
-        OwnFolder { files: Arc::clone(&self.base.files), path: self.base.path(INVENTORIES_DIRECTORY) }
-    }
-
-    pub(crate) fn repository_terms(&self) -> OwnFolder {
-        OwnFolder { files: Arc::clone(&self.base.files), path: self.base.path(REPOSITORIES_DIRECTORY) }
-    }
-
-    pub(crate) fn mirror_links(&self) -> OwnFolder {
-        OwnFolder { files: Arc::clone(&self.base.files), path: self.base.path(LINKS_DIRECTORY) }
+    pub(crate) fn own_disk(&self, volumes: Arc<dyn Volumes>, blocking: Arc<dyn Blocking>) -> OwnDisk {
+        OwnDisk {
+            files: Arc::clone(&self.base.files),
+            volumes,
+            blocking,
+            duplicates: self.base.path(INVENTORIES_DIRECTORY),
+            terms: self.base.path(REPOSITORIES_DIRECTORY),
+            links: self.base.path(LINKS_DIRECTORY),
+            scrub_positions: self.base.path(SCRUB_FILE),
+        }
     }
 
     pub(crate) fn device_certificate(&self) -> Result<Option<CertificatePaths>, DirectoryError> {
@@ -305,15 +302,6 @@ impl DataDirectory {
 
     pub(crate) fn files(&self) -> Arc<dyn Files> {
         Arc::clone(&self.base.files)
-    }
-
-    pub(crate) fn scrub_positions(
-        &self,
-        blocking: Arc<dyn Blocking>,
-        fleet_projection: watch::Receiver<FleetProjection>,
-    ) -> ScrubPositions {
-        let (files, path) = (Arc::clone(&self.base.files), self.base.path(SCRUB_FILE));
-        ScrubPositions { files, path, blocking, fleet_projection, update_lock: Mutex::default() }
     }
 
     /// Reads the ids of the store points whose directories were created, as far as the server still knows them.

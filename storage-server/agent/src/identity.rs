@@ -2,7 +2,7 @@
 
 use bursar_domain::{ServerGuid, StoreId, hash::hex};
 use bursar_net::{Entropy, Fingerprint, LicenseProof, PublicKey};
-use bursar_wire::connection_string::license_subject;
+use bursar_protocol::connection_string::license_subject;
 use serde::{Deserialize, Serialize};
 
 /// The identity of a storage server. The file is written once, after all others in the directory.

@@ -7,7 +7,7 @@ use bursar_installer::UpgradeSettings;
 use bursar_net::{
     CertificateError, CheckedSettings, Entropy, Files, MasterLicenseKey, NodeKey, SelfSignedCertificate, WallClock,
 };
-use bursar_wire::connection_string::license_subject;
+use bursar_protocol::connection_string::license_subject;
 
 use crate::{
     connection_string::{Issued, random_secret},

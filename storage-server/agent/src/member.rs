@@ -11,29 +11,31 @@
 //! to one node at a time, with two connections, and fails over by itself. The answers to its heartbeats assign it its part in
 //! upgrades.
 
-mod archives;
 mod authority_connection;
 mod clone_check;
 mod control_port;
-mod disk_usage;
 mod first_position;
-mod fleet_projection;
 mod follow;
 mod heartbeats;
 mod jitter;
-mod level;
 mod path_inspection;
 mod path_warnings;
 mod probe_results;
 mod probes;
 mod renewal;
+mod reporter;
+mod saved_projection;
 mod search;
 mod status_updates;
 mod upgrades;
 
 use std::{future::pending, sync::Arc, time::Duration};
 
-use bursar_archives::{ArchiveService, Mirrors, Repositories};
+pub(crate) use bursar_archives::scheduler::{AgreedLevel, DiskUsage, FleetProjection};
+use bursar_archives::{
+    ArchiveService, Repositories,
+    scheduler::{DataPath, Machine, StorePointDisks},
+};
 use bursar_domain::encoding::DecodeError;
 use bursar_installer::{MachineUpgrade, Programs};
 use bursar_macros::boxed;
@@ -55,13 +57,12 @@ use crate::{
     membership::Membership,
     ports::Ports,
     projection_file::{PROJECTION_BYTES_MAX, ProjectionFileError},
-    store_points::{Owner, StorePoints},
+    store_points::{Owner, StorePointLocation, StorePoints},
     tasks::{TaskStopped, Tasks},
 };
 
 pub use self::search::dial_known_or_newer_node;
 use self::{
-    archives::{Archives, Clients, Inputs, Outputs, Reporter, Reports, Stores},
     authority_connection::AuthorityConnection,
     clone_check::CloneCheck,
     control_port::{Lanes, RequestHandler},
@@ -69,17 +70,11 @@ use self::{
     heartbeats::HeartbeatSender,
     probe_results::ProbeResults,
     renewal::{CertificateChecks, Renewal},
+    reporter::Reporter,
     search::Search,
     upgrades::{AuthorityCoordinator, HeartbeatAnswer},
 };
-pub(crate) use self::{
-    archives::{OwnFolder, ScrubPositions},
-    disk_usage::DiskUsage,
-    first_position::FirstPositionFile,
-    fleet_projection::FleetProjection,
-    level::AgreedLevel,
-    status_updates::Outbox,
-};
+pub(crate) use self::{first_position::FirstPositionFile, status_updates::Outbox};
 
 /// For the transfer port, and for the port for devices. Each restic client opens up to six connections.
 pub const TRANSFER_CONNECTIONS_MAX: usize = 2_048;
@@ -135,7 +130,7 @@ impl Member {
         let Self { directory, server, membership, environment, .. } = &self;
         let file = Arc::new(directory.projection_file(server));
         let first_position_file = directory.first_position_file(Arc::clone(&environment.blocking));
-        let loaded = match FleetProjection::load(&environment.blocking, &file, &first_position_file, membership.server).await {
+        let loaded = match saved_projection::load(&environment.blocking, &file, &first_position_file, membership.server).await {
             Ok(fleet_projection) => fleet_projection,
             Err(refused) => return refused,
         };
@@ -159,28 +154,23 @@ impl Member {
             Arc::clone(&level),
             instance.clone(),
         ));
-        let (reports, queries) = Reports::new();
         let own_certificate = watch::Sender::default();
-        let clients = Clients::new(self.credentials.clone(), own_certificate.subscribe());
-        let stores = Arc::new(Stores::new(
-            self.owner(),
-            environment.clone(),
-            directory,
-            self.dialer(FRAME_BYTES_MAX),
-            Inputs {
-                fleet_projection: fleet_projection.subscribe(),
-                disk_usage: Arc::clone(&disk_usage),
-                level: Arc::clone(&level),
-            },
-            Outputs { reports: Arc::clone(&reports), clients },
-        ));
-        let (clock, terms) = (Arc::clone(&environment.clock), Arc::clone(&stores.terms));
-        let (host, links) = (Arc::clone(&stores) as _, Arc::clone(&stores.links));
-        let mirrors = Mirrors::new(membership.server, host, Arc::clone(&clock), links, Arc::clone(&terms));
-        let (service, repositories) =
-            ArchiveService::with_repositories(membership.server, Arc::clone(&stores) as _, clock, terms);
-        let service = (service.with_mirrors(mirrors.clone()), repositories);
-        if let Err(error) = self.listen(ports, handler, service, own_certificate, &shutdown, &mut tasks).await {
+        let DataPath { service, repositories, scheduler, outgoing } = DataPath::new(Machine {
+            server: membership.server,
+            clock: Arc::clone(&environment.clock),
+            entropy: Arc::clone(&environment.entropy),
+            dialer: self.dialer(FRAME_BYTES_MAX),
+            credentials: self.credentials.clone(),
+            own_certificate: own_certificate.subscribe(),
+            device_address: server.settings.device_address(),
+            scrub: server.settings.scrub.pace(),
+            own_disk: directory.own_disk(Arc::clone(&environment.volumes), Arc::clone(&environment.blocking)),
+            store_points: self.store_point_disks(),
+            fleet_projection: fleet_projection.subscribe(),
+            disk_usage: Arc::clone(&disk_usage),
+            level: Arc::clone(&level),
+        });
+        if let Err(error) = self.listen(ports, handler, (service, repositories), own_certificate, &shutdown, &mut tasks).await {
             return error;
         }
         let store_points = StorePoints {
@@ -206,20 +196,9 @@ impl Member {
         tasks.spawn("program confirmation", confirm_program(programs, server.upgrades.probation, connections));
         let answers = watch::Sender::new(HeartbeatAnswer::default());
         let search = self.search(FRAME_BYTES_MAX, fleet_projection.subscribe(), successes.clone());
-        let reporter =
-            Reporter::new(Arc::clone(&reports), queries, search, answers.subscribe(), Arc::clone(&environment.entropy));
-        let archives = Arc::new(Archives {
-            settings: server.settings.clone(),
-            clock: Arc::clone(&environment.clock),
-            entropy: Arc::clone(&environment.entropy),
-            level: Arc::clone(&level),
-            stores,
-            mirrors,
-            reports,
-            scrub_positions: Arc::new(directory.scrub_positions(Arc::clone(&environment.blocking), fleet_projection.subscribe())),
-        });
+        let reporter = Reporter::new(outgoing, search, answers.subscribe(), Arc::clone(&environment.entropy));
         tasks.spawn("archive reporter", async move { reporter.run().await });
-        tasks.spawn("archives", async move { archives.run().await });
+        tasks.spawn("archives", async move { scheduler.run().await });
         let search = self.search(FRAME_BYTES_MAX, fleet_projection.subscribe(), successes);
         let upgrade = self.upgrade(answers.subscribe(), search, Arc::clone(&outbox));
         let reports = upgrades::report_installed(Arc::clone(&upgrade.programs), Arc::clone(&level), Arc::clone(&outbox));
@@ -348,6 +327,19 @@ impl Member {
         let store = self.directory.release_files(volumes, blocking);
         let coordinator = AuthorityCoordinator { answers, search, outbox, store: store.clone() };
         MachineUpgrade { coordinator, programs, store, keeps_files: false, platform: program.platform }
+    }
+
+    fn store_point_disks(&self) -> StorePointDisks {
+        let owner = self.owner();
+        let volumes = Arc::clone(&self.environment.volumes);
+        StorePointDisks {
+            locate: Box::new(move |id, config| {
+                let location = StorePointLocation::of_owner(owner, id, config);
+                let volumes = Arc::clone(&volumes);
+                Box::new(move || location.open(&*volumes))
+            }),
+            detached: Arc::clone(&self.environment.detached),
+        }
     }
 
     fn owner(&self) -> Owner {

@@ -1,7 +1,11 @@
 //! The settings of a storage server: `bursar.toml` in its data directory. Operators may edit them.
 
-use std::num::{NonZeroU32, NonZeroU64};
+use std::{
+    num::{NonZeroU32, NonZeroU64},
+    time::Duration,
+};
 
+use bursar_archives::scheduler::ScrubPace;
 use bursar_domain::text::{self, Name};
 use bursar_installer::UpgradeSettings;
 use bursar_net::{Address, CheckedSettings};
@@ -51,6 +55,14 @@ impl Default for ScrubSettings {
 }
 
 impl ScrubSettings {
+    pub(crate) fn pace(&self) -> ScrubPace {
+        ScrubPace {
+            interval: Duration::from_secs(self.interval_seconds.get().into()),
+            bytes_per_second: self.rate_bytes_per_second.get(),
+            is_rate_fixed: self.rate_bytes_per_second != Self::default().rate_bytes_per_second,
+        }
+    }
+
     fn is_default(&self) -> bool {
         *self == Self::default()
     }

@@ -12,8 +12,7 @@ use std::{
 use bursar_domain::{Hash, ServerGuid};
 use bursar_net::{CertificateError, CheckedSettings, FRAME_BYTES_MAX, Files, JoinDialer, MasterLicenseKey, StoreId, Transport};
 pub use bursar_protocol::Admitted;
-use bursar_protocol::{AdmissionRefusal, AdmissionRequest, AdmissionResponse};
-use bursar_wire::{Secret, invitation::Invitation};
+use bursar_protocol::{AdmissionRefusal, AdmissionRequest, AdmissionResponse, invitation::Invitation, secret::Secret};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{

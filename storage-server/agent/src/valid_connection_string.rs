@@ -1,7 +1,7 @@
 //! The valid connection string: `connection-string.toml`. Only the hash of its secret is stored.
 
 use bursar_domain::{Hash, Timestamp};
-use bursar_wire::ConnectionString;
+use bursar_protocol::connection_string::ConnectionString;
 use serde::{Deserialize, Serialize};
 
 /// The connection string that was issued last; all earlier ones are revoked.
@@ -42,7 +42,7 @@ impl ValidConnectionString {
 
 #[cfg(test)]
 mod tests {
-    use bursar_wire::Secret;
+    use bursar_protocol::secret::Secret;
 
     use super::*;
 

@@ -9,8 +9,9 @@
 //!
 //! | layer | modules |
 //! |---|---|
+//! | all work of one server | `scheduler` |
 //! | clients | `service`, `repository`, `client` |
-//! | schedulers | `scrub`, `mirror::scheduler` |
+//! | rounds over a store point | `scrub`, `mirror::scheduler` |
 //! | procedures with two copies | `copy`, `mirror`, `leftover`, `merge` |
 //! | from one journal to another | `sync` |
 //! | one copy, under its lock | `store`: first `locked`, then `commit`, `collector`, `comparison` and `audit` |
@@ -35,6 +36,8 @@ mod points;
 mod record;
 mod record_file;
 mod repository;
+#[doc(hidden)]
+pub mod scheduler;
 mod scrub;
 mod service;
 mod shards;

@@ -5,7 +5,7 @@ use std::{path::Path, sync::Arc, time::Duration};
 use bursar_agent::{DataDirectory, DirectoryError, InitError, InitOptions, Issued, Joined, Settings, TokenJoin, TokenJoinError};
 use bursar_host::{World, license::LicenseFileError};
 use bursar_net::{MasterLicenseKey, SettingsError};
-use bursar_wire::invitation::Invitation;
+use bursar_protocol::invitation::Invitation;
 
 use crate::run::environment;
 

@@ -242,6 +242,14 @@ impl Fleet {
         self.node_mut(id).start(&[]);
     }
 
+    /// Starts all nodes after they have ended, and waits until they have a leader.
+    pub async fn restart_all(&mut self) {
+        for id in self.ids() {
+            self.restart(id);
+        }
+        self.leader().await;
+    }
+
     /// Starts a node that has ended, with additional environment variables.
     pub fn restart_with(&mut self, id: u64, environment: &[(&str, &str)]) {
         self.node_mut(id).start(environment);

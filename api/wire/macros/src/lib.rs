@@ -1,4 +1,4 @@
-//! Macros that write the repetitive parts of the types in `bursar-wire`. They are meant for that crate only.
+//! Macros that write the repetitive parts of the types of the API. They are meant only for `bursar-wire` and `bursar-protocol`.
 
 mod as_str;
 mod omit_none;

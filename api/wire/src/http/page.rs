@@ -6,6 +6,8 @@ use utoipa::ToSchema;
 
 use crate::{events::EventLine, mirrors::PromotionPlan, objects::Done};
 
+pub use bursar_protocol::servers::Warning;
+
 /// The default number of items on a page.
 pub const PAGE_ITEMS: u32 = 100;
 /// The maximum number of items on a page.
@@ -48,13 +50,4 @@ impl DryRun {
     pub fn into_lockouts(self) -> Vec<Warning> {
         self.warnings.into_iter().filter(|warning| warning.code == crate::repositories::DEVICES_LOCKED_OUT).collect()
     }
-}
-
-/// A warning that does not prevent a change.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct Warning {
-    /// Stable code for programs.
-    pub code: String,
-    /// Description of the warning.
-    pub detail: String,
 }

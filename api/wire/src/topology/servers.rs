@@ -1,9 +1,5 @@
 //! Storage servers: the machines of a destination that store archives.
 
-mod counters;
-mod errors;
-mod inspection;
-mod observed;
 mod reachability;
 mod stopping;
 
@@ -27,12 +23,14 @@ use crate::{
     times::{rfc3339, timestamp},
 };
 
-pub use bursar_protocol::PortRole;
-pub use counters::FleetCounters;
-pub use errors::{ContactError, ExamineError, ObservationsError};
-pub use inspection::{AddressFound, InspectServer, Inspection, Obstacle, PortFound};
-pub use observed::{NodeDisk, ServerObservations, ServerObserved, StorePointObserved};
-pub use reachability::{Neighbour, PathState, Paths, PortPath, PortProbe, PortProbes, Reachability};
+pub use bursar_protocol::{
+    PortRole,
+    servers::{
+        AddressFound, ContactError, ExamineError, FleetCounters, Inspection, NodeDisk, ObservationsError, Obstacle, PathState,
+        PortFound, PortPath, PortProbe, PortProbes, ServerObservations, ServerObserved, StorePointObserved,
+    },
+};
+pub use reachability::{Neighbour, Paths, Reachability};
 pub use stopping::{ExpectedAlert, OkToStop};
 
 /// The maximum duration of a maintenance, in seconds: 30 days.
@@ -208,6 +206,20 @@ impl Server {
             etag: etag(state, server.changed),
         }
     }
+}
+
+/// A connection string to inspect.
+#[omit_none(refuse_null)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct InspectServer {
+    /// Connection string printed by `bursar storage-server init` or `bursar storage-server connection-string` on the machine.
+    pub connection_string: Secret,
+    /// ID of the intended destination. Without it, obstacles specific to a destination are not reported, and ports between
+    /// the machine and the destination's servers are not probed.
+    pub destination: Option<u64>,
+    /// Intended name of the server. The default is the name in the connection string.
+    pub name: Option<String>,
 }
 
 /// A machine to add to a destination.

@@ -11,7 +11,7 @@ use std::{
 
 use bursar_domain::{AuthorityNodeId, Level};
 use bursar_net::{Blocking, Space, Volumes};
-use bursar_wire::servers::NodeDisk;
+use bursar_protocol::servers::NodeDisk;
 use tokio::time::{Instant, sleep};
 
 use crate::{

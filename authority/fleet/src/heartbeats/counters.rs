@@ -5,7 +5,7 @@ use std::sync::{
     atomic::{AtomicU64, Ordering::Relaxed},
 };
 
-use bursar_wire::servers::FleetCounters;
+use bursar_protocol::servers::FleetCounters;
 
 /// The live counters.
 #[derive(Debug, Default)]

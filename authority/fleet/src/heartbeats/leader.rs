@@ -16,9 +16,8 @@ use bursar_domain::{
     server::{Condition, Server},
 };
 use bursar_net::WallClock;
-use bursar_protocol::{Capacity, Heartbeat, MemberId, ProbeReport};
+use bursar_protocol::{Capacity, Heartbeat, MemberId, ProbeReport, servers::NodeDisk};
 use bursar_raft::LeaderRpc;
-use bursar_wire::servers::NodeDisk;
 use bytes::Bytes;
 use serde_bytes::ByteBuf;
 use tokio::time::Instant;

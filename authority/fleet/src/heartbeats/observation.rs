@@ -3,8 +3,10 @@
 use std::ops::Not;
 
 use bursar_domain::{ServerGuid, ServerId, Timestamp};
-use bursar_protocol::{Capacity, Heartbeat};
-use bursar_wire::servers::{ServerObserved, StorePointObserved};
+use bursar_protocol::{
+    Capacity, Heartbeat,
+    servers::{ServerObserved, StorePointObserved},
+};
 use serde::{Deserialize, Serialize};
 
 /// The leader's observation of one server.

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use bursar_domain::Hash;
 use bursar_net::Address;
-use bursar_protocol::{Introduced, JoinRequest, JoinResponse};
-use bursar_wire::{
-    ConnectionString,
+use bursar_protocol::{
+    Introduced, JoinRequest, JoinResponse,
+    connection_string::ConnectionString,
     servers::{AddressFound, ContactError},
 };
 use tokio::time::Instant;

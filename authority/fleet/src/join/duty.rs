@@ -13,8 +13,7 @@ use bursar_domain::{
     server::{self, Condition, JoinFailure, Server},
 };
 use bursar_net::{Address, DialError, Lane, Member};
-use bursar_protocol::{Introduced, JoinRequest, JoinResponse, Membership};
-use bursar_wire::connection_string::LIFETIME_MS;
+use bursar_protocol::{Introduced, JoinRequest, JoinResponse, Membership, connection_string::LIFETIME_MS};
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use tokio::{
     sync::Semaphore,

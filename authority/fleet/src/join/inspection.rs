@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bursar_domain::{DestinationId, destination, server::Condition};
-use bursar_wire::{ConnectionString, servers::Inspection};
+use bursar_protocol::{connection_string::ConnectionString, servers::Inspection};
 use futures_util::future::join_all;
 use tokio::time::Instant;
 

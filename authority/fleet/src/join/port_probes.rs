@@ -16,9 +16,9 @@ use bursar_domain::{
     server::{Condition, Ports, Server},
 };
 use bursar_net::Address;
-use bursar_protocol::{JoinResponse, PROBED_MAX, PortRole, ProbeOutcome, Probed};
-use bursar_wire::{
-    ConnectionString,
+use bursar_protocol::{
+    JoinResponse, PROBED_MAX, PortRole, ProbeOutcome, Probed,
+    connection_string::ConnectionString,
     servers::{PathState, PortFound},
 };
 use futures_util::future::join_all;

@@ -1,8 +1,10 @@
 //! Probe results as the API shows them.
 
 use bursar_domain::ObjectRef;
-use bursar_protocol::{MemberId, ProbeOutcome};
-use bursar_wire::servers::{PathState, PortPath, PortProbe};
+use bursar_protocol::{
+    MemberId, ProbeOutcome,
+    servers::{PathState, PortPath, PortProbe},
+};
 
 use super::ProbeRecord;
 

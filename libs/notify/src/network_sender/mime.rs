@@ -2,6 +2,7 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
+use bursar_outbound::one_line;
 use lettre::{
     Address,
     address::Envelope,
@@ -11,7 +12,7 @@ use lettre::{
     },
 };
 
-use crate::{Mail, Message, SendError, line::one_line};
+use crate::{Mail, Message, SendError};
 
 const SUBJECT_CHARS_MAX: usize = 200;
 

@@ -8,13 +8,14 @@ use bursar_domain::{
     text::Email,
 };
 use bursar_net::Address;
+use bursar_outbound::{CLOSING_TIMEOUT, quote};
 use tokio::time::timeout;
 
 use self::session::{Proof, Session};
 use super::{
-    CLOSING_TIMEOUT, Sending,
+    Sending,
     mime::{compose, parse_address},
-    oauth, quote,
+    oauth,
 };
 use crate::{Attempt, Mail, SendError};
 

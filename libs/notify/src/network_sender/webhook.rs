@@ -2,6 +2,7 @@
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bursar_domain::{channel::Format, notification::AttemptDetails};
+use bursar_outbound::http::{self, Target};
 use hyper::{
     Request, StatusCode,
     header::{AUTHORIZATION, CONTENT_TYPE},
@@ -9,10 +10,7 @@ use hyper::{
 use ring::hmac;
 use zeroize::Zeroizing;
 
-use super::{
-    Sending,
-    http::{self, Target},
-};
+use super::Sending;
 use crate::{Attempt, Options, Secret, SendError, Webhook};
 
 pub(super) async fn send(sending: Sending<'_>, webhook: &Webhook) -> Result<Attempt, SendError> {
@@ -30,8 +28,9 @@ pub(super) async fn send(sending: Sending<'_>, webhook: &Webhook) -> Result<Atte
     if let Some(authorization) = &options.authorization {
         request = request.header(AUTHORIZATION, authorization.expose());
     }
-    let response = http::post(sending, &target, request, webhook.body.clone()).await?;
-    let answer = response.quoted(&target, options.hidden.iter().chain(&options.authorization).chain([&webhook.secret]));
+    let response = http::post(sending.route(), &target, request, webhook.body.clone()).await?;
+    let secrets = options.hidden.iter().chain(&options.authorization).chain([&webhook.secret]);
+    let answer = response.quoted(&target, secrets.map(Secret::expose));
     let server = &target.server;
     let outcome = match response.status.as_u16() {
         200..=299 => return Ok(Ok(answer).into()),

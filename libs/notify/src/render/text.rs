@@ -7,9 +7,9 @@ use bursar_domain::{
     notification::{AlertSnapshot, Content, Topic},
     wording::without_names,
 };
+use bursar_outbound::one_line;
 
 use super::link;
-use crate::line::one_line;
 
 pub(super) const TEST_TITLE: &str = "[Bursar] Test message";
 

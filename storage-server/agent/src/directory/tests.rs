@@ -13,7 +13,7 @@ use bursar_domain::{AuthorityNodeId, ClusterId, Level, ServerId, Timestamp, serv
 use bursar_net::{
     CertificateAuthority, DiskFiles, LeafProfile, MasterLicenseKey, Member, PeerIdentity, SystemEntropy, WallClock,
 };
-use bursar_wire::ConnectionString;
+use bursar_protocol::connection_string::ConnectionString;
 use tempfile::TempDir;
 
 use super::*;

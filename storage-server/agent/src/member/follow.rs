@@ -138,7 +138,7 @@ impl Follower {
         if let Some(position) = fleet_projection.first_position.filter(|_| is_first) {
             self.first_position_file.save(position).await.map_err(|error| error.to_string())?;
         }
-        fleet_projection.save(&self.blocking, &self.file).await.map_err(|error| error.to_string())
+        super::saved_projection::save(fleet_projection, &self.blocking, &self.file).await.map_err(|error| error.to_string())
     }
 
     fn set_confirmed(&self, is_confirmed: bool) {

@@ -3,6 +3,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use bursar_archives::scheduler::dial_address;
 use bursar_domain::{Projection, ServerId, projection::NodeAddresses};
 use bursar_net::{Address, Dialer, Lane, Member, StoreId};
 use bursar_protocol::{MemberId, PortRole, ProbeOutcome, Probed};
@@ -13,7 +14,6 @@ use tokio::{
 
 use super::{
     FleetProjection,
-    fleet_projection::dial_address,
     probe_results::{ProbeResults, ProbedPort},
 };
 use crate::{

@@ -14,7 +14,7 @@ use tokio::{
 };
 use tracing::{debug, warn};
 
-use super::{Outbox, level::AgreedLevel, search::Search};
+use super::{AgreedLevel, Outbox, search::Search};
 
 /// Timeout for the answer to a request.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);

@@ -5,8 +5,7 @@ use std::{fs, sync::Arc, time::Duration};
 use bursar_agent::{DirectoryError, Environment, issue};
 use bursar_domain::{Hash, ServerId};
 use bursar_net::{SystemClock, SystemEntropy};
-use bursar_protocol::{Introduced, JoinResponse, PROBED_MAX};
-use bursar_wire::{Secret, connection_string::LIFETIME_MS};
+use bursar_protocol::{Introduced, JoinResponse, PROBED_MAX, connection_string::LIFETIME_MS, secret::Secret};
 use tokio::time::sleep;
 
 use crate::support::*;

@@ -39,7 +39,8 @@ pub(crate) struct Session {
     pub(super) read_bytes: Arc<AtomicU64>,
     /// The new objects of the current batch, which the catalogue does not have yet.
     pub(super) accepted: Size,
-    /// Whether an object was deleted since the last snapshot arrived.
+    /// Whether an object was deleted since the last snapshot arrived. It outlasts the lock, because `restic prune` can be a separate
+    /// run after `restic forget`.
     pub(super) has_deleted: bool,
     /// See [`Usage::needed_quota`](bursar_domain::repository::Usage::needed_quota).
     pub(crate) needed_quota: Option<u64>,

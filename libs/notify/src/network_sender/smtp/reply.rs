@@ -2,9 +2,8 @@
 
 use std::{fmt, io};
 
+use bursar_outbound::quote;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt};
-
-use crate::network_sender::quote;
 
 /// The maximum size of a reply, with all its lines.
 const REPLY_BYTES_MAX: u64 = 64 << 10;

@@ -5,18 +5,12 @@ use std::net::IpAddr;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bursar_domain::channel::Security;
 use bursar_net::{Address, BoxedStream};
+use bursar_outbound::{connect, quote, secure};
 use tokio::io::{AsyncWriteExt, BufReader};
 use zeroize::Zeroizing;
 
 use super::reply::Reply;
-use crate::{
-    Secret, SendError,
-    network_sender::{
-        Sending,
-        connect::{connect, secure},
-        quote,
-    },
-};
+use crate::{Secret, SendError, network_sender::Sending};
 
 const CHECK_PROTOCOL: &str = "Check the channel's port and security";
 
@@ -36,7 +30,7 @@ pub(super) enum Proof {
 
 impl Session {
     pub(super) async fn open(sending: Sending<'_>, server: Address, security: Security) -> Result<Self, SendError> {
-        let mut stream = connect(sending.sender, &server).await?;
+        let mut stream = connect(sending.route(), &server).await?;
         if security == Security::Tls {
             stream = secure(sending.route(), &server, stream).await?;
         }

@@ -16,9 +16,8 @@ use bursar_net::{
     ActiveCredentials, Address, Caller, DiskFiles, DiskVolumes, Listener, MasterLicenseKey, Network, PinnedConnector, StoreId,
     SystemClock, SystemEntropy, ThreadBlocking, TlsAcceptor, TlsPinnedConnector, TlsTransport, frame::frames,
 };
-use bursar_protocol::{JoinRequest, JoinResponse, Membership};
+use bursar_protocol::{JoinRequest, JoinResponse, Membership, connection_string::ConnectionString};
 use bursar_testing::TestClock;
-use bursar_wire::ConnectionString;
 use tempfile::TempDir;
 use tokio::{task::JoinHandle, time::Instant};
 

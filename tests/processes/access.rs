@@ -1,0 +1,7 @@
+//! Who may do what, and what a client cannot exhaust.
+
+mod limits;
+mod open_files;
+mod permission_matrix;
+mod sign_in_under_attack;
+mod users_manual;

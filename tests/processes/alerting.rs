@@ -1,0 +1,6 @@
+//! Alerts, their remedies, and their way to people.
+
+mod integrations;
+mod notifications;
+mod prometheus;
+mod remedies;
