@@ -1,4 +1,4 @@
-//! Who may do what, and what a client cannot exhaust.
+//! Permissions and resource limits.
 
 mod limits;
 mod open_files;

@@ -1,4 +1,4 @@
-//! Alerts, their remedies, and their way to people.
+//! Alerts, remedies and notifications.
 
 mod integrations;
 mod notifications;

@@ -1,7 +1,7 @@
 //! Connections to servers outside the cluster: mail servers, receivers of webhooks, and identity providers.
 //!
-//! Operators type the addresses of these servers, and their responses are logged and stored. So a [`Route`] refuses link-local
-//! addresses, follows no redirect and limits what it reads, and [`quote`] makes their texts safe to show.
+//! Operators type the addresses of these servers, and their responses are logged and stored. So this crate refuses link-local
+//! addresses, follows no redirect and limits what it reads. [`quote`] makes the text of a server safe to show.
 
 mod connect;
 pub mod http;

@@ -21,7 +21,7 @@
 //! its join token on that lane of the peer port.
 //! The check for cloned data directories is the same for both roles: see [`bursar_net::Instance`].
 //!
-//! Before a machine is a member, a person carries one line between it and the cluster: a [`connection_string`] or an [`invitation`].
+//! A machine joins with a [`connection_string`] or a [join token](invitation). [`servers`] has what the authority observes of servers.
 //!
 //! Requests are sent by [`bursar_net::Caller`] and answered by [`bursar_net::answer`]. The client sets the timeout of each
 //! request. The messages are encoded as MessagePack; `tests/corpus/messages.txt` has an example of each.

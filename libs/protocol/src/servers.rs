@@ -10,7 +10,7 @@ mod observed;
 mod ports;
 
 pub use counters::FleetCounters;
-pub use errors::{ContactError, ExamineError, ObservationsError};
+pub use errors::{ContactError, ExamineError, ObservationsError, code};
 pub use inspection::{AddressFound, Inspection, Obstacle, PortFound, Warning};
 pub use observed::{NodeDisk, ServerObservations, ServerObserved, StorePointObserved};
 pub use ports::{PathState, PortPath, PortProbe, PortProbes};

@@ -4,7 +4,7 @@
 //! ```text
 //! follow ── projection ──> store points ── state ──────> status updates ──┐
 //!   ^                     probes ──────── probe results ─> heartbeats ─────┴──> authority node
-//!   └── authority node
+//!   └── authority node    data path ───── reports ───────> reporter ──────────> authority node
 //! ```
 //!
 //! The projection is stored on the server's own disk, so the server starts and works without an authority node. It is connected
@@ -31,7 +31,6 @@ mod upgrades;
 
 use std::{future::pending, sync::Arc, time::Duration};
 
-pub(crate) use bursar_archives::scheduler::{AgreedLevel, DiskUsage, FleetProjection};
 use bursar_archives::{
     ArchiveService, Repositories,
     scheduler::{DataPath, Machine, StorePointDisks},
@@ -75,6 +74,8 @@ use self::{
     upgrades::{AuthorityCoordinator, HeartbeatAnswer},
 };
 pub(crate) use self::{first_position::FirstPositionFile, status_updates::Outbox};
+
+pub(crate) use bursar_archives::scheduler::{AgreedLevel, DiskUsage, FleetProjection};
 
 /// For the transfer port, and for the port for devices. Each restic client opens up to six connections.
 pub const TRANSFER_CONNECTIONS_MAX: usize = 2_048;

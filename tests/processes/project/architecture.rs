@@ -374,3 +374,16 @@ fn guarantees_name_existing_tests_and_invariants() {
         }
     }
 }
+
+/// A check that has never failed may be unable to fail.
+#[test]
+fn guarantees_name_only_invariants_that_detect_a_bug() {
+    let simulation = include_str!("../../../docs/simulation.md");
+    let (_, table_of_bugs) = simulation.split_once("### Table of bugs").expect("the heading");
+    for row in include_str!("../../../docs/guarantees.md").lines() {
+        let invariants = row.split('|').nth(2).unwrap_or_default();
+        for name in invariants.split('`').skip(1).step_by(2) {
+            assert!(table_of_bugs.contains(&format!("\n| `{name}` |")), "no injected bug makes {name} fail: {row}");
+        }
+    }
+}

@@ -8,8 +8,10 @@ use bursar_domain::Level;
 use bursar_wire::servers::ServerCondition;
 
 use crate::{
-    repositories::device_life::{Life, Procedure},
-    repositories::restic_faults::BusyLaptop,
+    repositories::{
+        device_life::{Life, Procedure},
+        restic_faults::BusyLaptop,
+    },
     support::{
         BURSAR, Fleet,
         archives::{Vault, assert_restorable, create_archive, fill},

@@ -174,11 +174,11 @@ pub mod code {
     /// The connection string was already used to add a server. Status 409.
     pub const CONNECTION_STRING_USED: &str = "connection_string_used";
     /// The storage server has issued a newer connection string. Status 409.
-    pub const CONNECTION_STRING_VOIDED: &str = "connection_string_voided";
+    pub const CONNECTION_STRING_VOIDED: &str = bursar_protocol::servers::code::CONNECTION_STRING_VOIDED;
     /// Another machine responds at the addresses in the connection string. Status 409.
-    pub const ANOTHER_IDENTITY: &str = "another_identity";
+    pub const ANOTHER_IDENTITY: &str = bursar_protocol::servers::code::ANOTHER_IDENTITY;
     /// The storage server does not respond. Status 503.
-    pub const SERVER_UNREACHABLE: &str = "server_unreachable";
+    pub const SERVER_UNREACHABLE: &str = bursar_protocol::servers::code::SERVER_UNREACHABLE;
     /// The `Range` begins after the end of the file. Status 416.
     pub const RANGE_NOT_SATISFIABLE: &str = "range_not_satisfiable";
     /// The upload does not continue where the stored bytes end, which `stored_bytes` tells. Status 409.

@@ -2,7 +2,7 @@
 
 use bursar_protocol::{
     JoinResponse,
-    servers::{AddressFound, ContactError, Obstacle, PathState, PortFound, Warning},
+    servers::{AddressFound, ContactError, Obstacle, PathState, PortFound, Warning, code},
 };
 
 use super::{client::ContactFailure, contact::AddressContact};
@@ -20,8 +20,8 @@ pub(super) struct Validity {
 impl Validity {
     /// `version` is the one that the connection string states.
     pub(super) fn of(contacts: &[AddressContact], version: &str) -> Self {
-        let obstacle = |error: ContactError, remedy: &str| {
-            Some(Obstacle { code: error.code().to_owned(), detail: format!("{error}."), remedy: Some(remedy.to_owned()) })
+        let obstacle = |code: &str, error: ContactError, remedy: &str| {
+            Some(Obstacle { code: code.to_owned(), detail: format!("{error}."), remedy: Some(remedy.to_owned()) })
         };
         let (is_valid, explanation, obstacle) = match contacts.iter().find_map(|contact| contact.response.as_ref().ok()) {
             Some(JoinResponse::Introduced(machine)) if machine.program.version != version => {
@@ -33,14 +33,14 @@ impl Validity {
             }
             Some(JoinResponse::Introduced(_)) => (Some(true), "confirmed by the machine", None),
             Some(JoinResponse::Voided) => {
-                let voided = obstacle(ContactError::Voided, "Use the newest connection string.");
+                let voided = obstacle(code::CONNECTION_STRING_VOIDED, ContactError::Voided, "Use the newest connection string.");
                 (Some(false), "the machine has issued a newer one", voided)
             }
             Some(JoinResponse::Expired) => (Some(false), "expired by the machine's clock", None),
             Some(JoinResponse::Adopted | JoinResponse::Failed { .. }) => (None, "the machine sent an unexpected response", None),
             None if contacts.iter().any(is_another_machine) => {
                 let remedy = "Check the addresses, and whether the machine was added before.";
-                let another = obstacle(ContactError::AnotherIdentity, remedy);
+                let another = obstacle(code::ANOTHER_IDENTITY, ContactError::AnotherIdentity, remedy);
                 (None, "another machine answers, or this one is a member already", another)
             }
             None => (None, "the machine does not answer", None),
@@ -89,9 +89,11 @@ fn unreachable_machine(machine: &str) -> Obstacle {
     let remedy = "Start `bursar storage-server run` on it. If it runs, check its addresses, and allow its ports (by default \
                   4283, 4286 and 4288) in both directions. You can add the server already: the operation waits until it is \
                   reachable.";
-    let detail = format!("{machine} is unreachable at all of its addresses and ports.");
-    let code = ContactError::Unreachable { detail: detail.clone() }.code();
-    Obstacle { code: code.to_owned(), detail, remedy: Some(remedy.to_owned()) }
+    Obstacle {
+        code: code::SERVER_UNREACHABLE.to_owned(),
+        detail: format!("{machine} is unreachable at all of its addresses and ports."),
+        remedy: Some(remedy.to_owned()),
+    }
 }
 
 /// A port that was probed without success is an obstacle, whichever machine probed it.

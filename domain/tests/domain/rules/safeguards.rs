@@ -159,6 +159,13 @@ fn only_new_destinations_keep_restore_points() {
 }
 
 #[test]
+fn new_destination_keeps_its_trash_for_30_days() {
+    let mut fleet = Fleet::at_level(Level::SEVENTH, 1, 1);
+    let new = fleet.add_destination();
+    assert_eq!(DestinationSettings::of(fleet.state(), new).trash_ms(), 30 * DAY_MS);
+}
+
+#[test]
 fn first_snapshot_of_a_week_or_a_month_is_a_point() {
     // Thursday, 28 January 2027.
     let day = |days: u64| Timestamp((20_846 + days) * DAY_MS);

@@ -19,15 +19,11 @@ pub enum ContactError {
     },
 }
 
-impl ContactError {
-    /// The stable code of this error in the API.
-    pub const fn code(&self) -> &'static str {
-        match self {
-            Self::Voided => "connection_string_voided",
-            Self::AnotherIdentity => "another_identity",
-            Self::Unreachable { .. } => "server_unreachable",
-        }
-    }
+/// The stable codes of [`ContactError`], for problems and obstacles.
+pub mod code {
+    pub const CONNECTION_STRING_VOIDED: &str = "connection_string_voided";
+    pub const ANOTHER_IDENTITY: &str = "another_identity";
+    pub const SERVER_UNREACHABLE: &str = "server_unreachable";
 }
 
 /// Why a server did not inspect a path.

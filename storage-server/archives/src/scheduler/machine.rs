@@ -40,9 +40,13 @@ pub struct OwnDisk {
     pub files: Arc<dyn Files>,
     pub volumes: Arc<dyn Volumes>,
     pub blocking: Arc<dyn Blocking>,
+    /// The directory with a duplicate of the records of each copy.
     pub duplicates: PathBuf,
+    /// The directory with the terms of repositories.
     pub terms: PathBuf,
+    /// The directory with the links of sources and mirrors.
     pub links: PathBuf,
+    /// The file with the progress of each scrub.
     pub scrub_positions: PathBuf,
 }
 

@@ -50,7 +50,7 @@ impl Repairer<'_> {
         }
         for homes in damaged.keys().copied().collect::<Vec<_>>().chunks(ARCHIVES_PER_PAGE) {
             let found = self.scheduler.reports.leftovers(LeftoverQuery::OfHomes(homes.to_vec())).await;
-            let found = found.inspect_err(|error| warn!(error, "cannot look for leftovers of damaged scheduler, retrying"));
+            let found = found.inspect_err(|error| warn!(error, "cannot look for leftovers of damaged archives, retrying"));
             for pair in found.unwrap_or_default().into_iter().filter_map(pair_of) {
                 let (key, copy) = ((pair.home.copy, Some(pair.id)), pair.home.copy);
                 let Some(damage) = damaged.get(&copy).filter(|_| !self.unrepairable.contains_key(&key)) else { continue };

@@ -4,7 +4,7 @@ use std::{cell::RefCell, sync::Arc};
 
 use bursar_net::ThreadBlocking;
 use futures_util::future::join_all;
-use tokio::task::yield_now;
+use tokio::{sync::Barrier, task::yield_now};
 
 use super::{journals::*, *};
 use crate::{
@@ -139,6 +139,86 @@ async fn quota_counts_the_earlier_puts_of_a_batch() {
     assert_eq!(outcomes.iter().filter(|outcome| **outcome == Err(Code::QuotaReached)).count(), 7);
     assert_eq!(listed(&source).await.len(), 3);
     assert!(!source.disk.names(&HOME.copy.to_string()).iter().any(|name| name.starts_with("upload.")));
+}
+
+/// A body that arrives after its request has been admitted, and after the test has passed the barrier twice.
+struct HeldBody {
+    barrier: Arc<Barrier>,
+    contents: Option<Bytes>,
+}
+
+#[async_trait]
+impl Chunks for HeldBody {
+    async fn next(&mut self) -> Result<Option<Bytes>, ArchiveRefusal> {
+        if self.contents.is_some() {
+            self.barrier.wait().await;
+            self.barrier.wait().await;
+        }
+        Ok(self.contents.take())
+    }
+}
+
+/// Runs `change` after the puts of all connections have been admitted, and before any is committed.
+async fn put_across(server: &Server, change: impl Future<Output = ()>) -> Vec<Result<(), Code>> {
+    let barrier = Arc::new(Barrier::new(CONNECTIONS + 1));
+    let put = async |Pack { key, contents }| {
+        let operation = RepositoryOperation::Put { key, size: None };
+        let request = RepositoryRequest { repository: NAME, secret: secret(), operation };
+        let mut body = HeldBody { barrier: Arc::clone(&barrier), contents: Some(contents) };
+        server.repositories.execute(&request, &mut body).await.map(drop).map_err(|refusal| refusal.code)
+    };
+    let in_between = async {
+        barrier.wait().await;
+        change.await;
+        barrier.wait().await;
+    };
+    tokio::join!(join_all(packs(CONNECTIONS, 100).into_iter().map(put)), in_between).0
+}
+
+#[tokio::test(start_paused = true)]
+async fn revocation_refuses_the_puts_that_have_begun() {
+    let source = with_journals().await.source;
+    let revoked = Terms { credentials: Vec::new(), issued: generation(7), ..terms(HOME, Access::Backup) };
+
+    let outcomes = put_across(&source, async { _ = source.terms.store(revoked).await.unwrap() }).await;
+
+    assert_eq!(outcomes, [Err(Code::TicketInvalid); CONNECTIONS]);
+    assert_eq!(objects(&source), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn seal_refuses_the_puts_that_have_begun() {
+    let source = with_journals().await.source;
+
+    let outcomes = put_across(&source, async { _ = source.copy().await.unwrap() }).await;
+
+    assert_eq!(outcomes, [Err(Code::ArchiveMoving); CONNECTIONS]);
+    assert_eq!(objects(&source), [""; 0]);
+}
+
+/// Each operation is at least one system call, and they limit the rate of small uploads.
+#[tokio::test(start_paused = true)]
+async fn small_put_needs_few_disk_operations() {
+    const OPERATIONS_MAX: u64 = 1;
+    let source = with_journals().await.source;
+    let packs = packs(2, 100);
+    put_all(&source, &packs[..1]).await;
+    let before = Work::so_far();
+
+    assert_eq!(put_all(&source, &packs[1..]).await, [Ok(())]);
+
+    let operations = Work::since(before).operations;
+    assert!(operations <= OPERATIONS_MAX, "{operations} operations");
+}
+
+#[tokio::test(start_paused = true)]
+async fn put_is_refused_unless_its_name_is_its_hash() {
+    let source = with_journals().await.source;
+    let mut packs = packs(2, 100);
+    packs[1].contents = packs[0].contents.clone();
+
+    assert_eq!(put_all(&source, &packs).await, [Ok(()), Err(Code::HashMismatch)]);
+    assert_eq!(listed(&source).await, [packs[0].key]);
 }
 
 #[tokio::test(start_paused = true)]
