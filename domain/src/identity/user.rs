@@ -264,11 +264,6 @@ pub enum Event {
         user: UserId,
         identity: External,
     },
-    /// The identity provider has replaced the refresh token, but not confirmed the user. From feature level 7 on.
-    RefreshTokenReplaced {
-        user: UserId,
-        sealed_refresh_token: SealedSecret,
-    },
     /// The identity provider has refused to confirm the user, who has no roles until the next sign-in.
     ConfirmationRefused {
         user: UserId,
@@ -297,6 +292,11 @@ pub enum Event {
         user: UserId,
         fault: CodeFault,
         address: String,
+    },
+    /// The identity provider has replaced the refresh token, but not confirmed the user. From feature level 7 on.
+    RefreshTokenReplaced {
+        user: UserId,
+        sealed_refresh_token: SealedSecret,
     },
 }
 
