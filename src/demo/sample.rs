@@ -35,6 +35,8 @@ pub struct Sample {
     /// The names of that destination and of the one that mirrors it.
     mirror: Option<[String; 2]>,
     has_restic: bool,
+    /// Whether each device has got a new backup.
+    is_backed_up: bool,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -58,20 +60,22 @@ impl Sample {
         let target = first.mirror.as_ref().and_then(|mirror| destinations.iter().find(|row| row.id == mirror.target));
         let mirror = target.map(|target| [first.name.clone(), target.name.clone()]);
         let has_restic = env::split_paths(&env::var_os("PATH").unwrap_or_default()).any(|path| path.join("restic").is_file());
-        let sample = Self { folder: demo.join("devices"), destination: first.id, mirror, has_restic };
+        let sample = Self { folder: demo.join("devices"), destination: first.id, mirror, has_restic, is_backed_up: false };
         if verbose {
             eprintln!("{} the sample devices …", if has_restic { "backing up" } else { "adding" });
         } else if !has_restic {
             eprintln!("note: restic is not installed, so the sample devices have no backups");
         }
         let prepare = async |(name, bytes)| {
-            if let Err(error) = sample.prepare(client, name, bytes).await {
+            let prepared = sample.prepare(client, name, bytes).await;
+            if let Err(error) = &prepared {
                 eprintln!("warning: the sample device {name} has no new backup: {error}");
             }
+            has_restic && prepared.is_ok()
         };
         let [first, second, third] = DEVICES;
-        tokio::join!(prepare(first), prepare(second), prepare(third));
-        Ok(Some(sample))
+        let is_backed_up = tokio::join!(prepare(first), prepare(second), prepare(third)) == (true, true, true);
+        Ok(Some(Self { is_backed_up, ..sample }))
     }
 
     async fn prepare(&self, client: &Client, name: &str, bytes: usize) -> Result<(), SampleError> {
@@ -106,8 +110,11 @@ impl Sample {
     pub fn instructions(&self) -> String {
         let (own, files) = (self.folder.join(OWN_DEVICE), self.folder.join(DEVICES[0].0).join("files"));
         let [environment, restored] = [ENVIRONMENT_FILE, "restored"].map(|name| quoted_path(&own.join(name)));
-        let introduction = if self.has_restic {
+        let introduction = if self.is_backed_up {
             "The sample devices have backups. Back up and restore a device of your own"
+        } else if self.has_restic {
+            "Not all sample devices have a new backup. Correct the cause in the warnings above, and then back up and restore a \
+             device of your own"
         } else {
             "The sample devices have no backups, because restic is missing. Install it (apt-get install restic), and then back \
              up and restore a device of your own"

@@ -222,6 +222,15 @@ pub fn is_terminal_control(character: char) -> bool {
     character.is_control() || is_bidi_control(character)
 }
 
+/// `text` without control characters, direction marks and repeated white space, truncated to `chars_max` characters.
+pub fn one_line(text: &str, chars_max: usize) -> String {
+    let is_separator = |character: char| {
+        character.is_whitespace() || is_terminal_control(character) || matches!(character, '\u{200e}' | '\u{200f}')
+    };
+    let line = text.split(is_separator).filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
+    if line.chars().count() <= chars_max { line } else { line.chars().take(chars_max - 1).chain(['…']).collect() }
+}
+
 fn escape(text: &str, is_kept: fn(char) -> bool) -> Cow<'_, str> {
     let acts = |character: char| is_terminal_control(character) && !is_kept(character);
     if !text.chars().any(acts) {
@@ -252,6 +261,13 @@ fn is_printable_ascii(text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn controls_are_removed_and_long_text_is_truncated() {
+        assert_eq!(one_line(" a\r\nBcc: b\u{1b}[2J\u{202e}c ", 20), "a Bcc: b [2J c");
+        assert_eq!(one_line("ääää", 4), "ääää");
+        assert_eq!(one_line("äääää", 4), "äää…");
+    }
 
     #[test]
     fn control_characters_are_escaped_for_display() {

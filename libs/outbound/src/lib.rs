@@ -12,7 +12,7 @@ use std::{sync::Arc, time::Duration};
 use bursar_net::{Blocking, Network, WallClock};
 
 pub use connect::{connect, secure};
-pub use line::{one_line, quote};
+pub use line::quote;
 
 /// Timeout for what follows the server's decision: the response to `QUIT`, or the body of an HTTP response.
 pub const CLOSING_TIMEOUT: Duration = Duration::from_secs(1);

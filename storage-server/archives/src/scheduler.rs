@@ -47,9 +47,10 @@ pub use self::{
     disk_usage::DiskUsage,
     fleet_projection::{FleetProjection, dial_address},
     level::AgreedLevel,
-    machine::{Locate, Machine, OpenFolder, OwnDisk, ScrubPace, StorePointDisks},
+    machine::{Locate, Machine, OwnDisk, ScrubPace, StorePointDisks},
     reports::{BATCH_INTERVAL, Outgoing, Query, Turn, request_id},
 };
+pub use crate::store::OpenFolder;
 use crate::{ArchiveService, Mirrors, Repositories};
 
 /// The data path of one server. The server gives the services to its ports, runs the scheduler, and sends what is outgoing.

@@ -131,7 +131,8 @@ impl Default for Batching {
 #[derive(Clone)]
 pub struct ArchiveStore(Arc<Shared>);
 
-pub(crate) type OpenFolder = Box<dyn Fn() -> io::Result<Box<dyn Folder>> + Send + Sync>;
+/// Opens a directory, and may block.
+pub type OpenFolder = Box<dyn Fn() -> io::Result<Box<dyn Folder>> + Send + Sync>;
 
 struct Shared {
     blocking: Arc<dyn Blocking>,

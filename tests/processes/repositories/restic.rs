@@ -316,6 +316,27 @@ async fn destination_has_its_own_name_and_certificate() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn sample_demo_claims_no_backups_if_restic_fails() {
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    leftovers::register_folder(folder.path());
+    let mut shell = Shell::in_folder(folder.path());
+    shell.output_of("mkdir broken && ln -s /bin/false broken/restic");
+    shell.export(&format!("export PATH=\"{}/broken:$PATH\"", folder.path().display()));
+
+    let mut demo = shell.start("bursar demo --sample --ports auto --dir demo", "demo.log");
+    until("the demo is ready", async || {
+        demo.expect_running();
+        demo.messages().contains("Ctrl-C stops").then_some(())
+    })
+    .await;
+
+    let welcome = demo.messages();
+    assert!(welcome.contains("Not all sample devices have a new backup") && !welcome.contains("have backups"), "{welcome}");
+    shell.output_of("bursar demo --stop --dir demo");
+    demo.ended().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn sample_demo_has_backups_and_shows_how_to_add_one() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     leftovers::register_folder(folder.path());

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use bursar_outbound::one_line;
+use bursar_domain::text::one_line;
 use lettre::{
     Address,
     address::Envelope,

@@ -1,6 +1,6 @@
 //! A mail as blocks, and its two forms: plain text and HTML. Blocks contain only text, so names cannot add markup or lines.
 
-use bursar_outbound::one_line;
+use bursar_domain::text::one_line;
 
 pub(super) struct Document {
     pub(super) subject: String,

@@ -5,9 +5,9 @@ use bursar_domain::{
     channel::Channel,
     excerpt::Excerpt,
     notification::{AlertSnapshot, Content, Topic},
+    text::one_line,
     wording::without_names,
 };
-use bursar_outbound::one_line;
 
 use super::link;
 

@@ -10,7 +10,8 @@ use std::{
     time::Duration,
 };
 
-use bursar_domain::{StorePointId, hash::hex};
+use bursar_archives::scheduler::request_id;
+use bursar_domain::StorePointId;
 use bursar_net::{Caller, Entropy};
 use bursar_protocol::{ServerRequest, ServerResponse, StatusUpdate};
 use tokio::{
@@ -65,7 +66,7 @@ impl Outbox {
             return;
         }
         debug!(?update, "status update queued");
-        entries.insert(subject, Entry { update, request: self.new_request_id(), answered: false });
+        entries.insert(subject, Entry { update, request: request_id(&*self.entropy), answered: false });
         self.queued.notify_one();
     }
 
@@ -80,7 +81,7 @@ impl Outbox {
     /// Queues all updates again, because the authority may have changed the recorded state while the server was offline.
     pub(super) fn resend_all(&self) {
         for entry in self.entries().values_mut().filter(|entry| entry.answered) {
-            (entry.request, entry.answered) = (self.new_request_id(), false);
+            (entry.request, entry.answered) = (request_id(&*self.entropy), false);
         }
         self.queued.notify_one();
     }
@@ -175,10 +176,6 @@ impl Outbox {
         }
         self.entries().retain(|subject, entry| *subject != Subject::Upgrade || !entry.answered);
         self.answered.send_replace(());
-    }
-
-    fn new_request_id(&self) -> String {
-        hex::encode(&self.entropy.array::<16>())
     }
 
     fn entries(&self) -> MutexGuard<'_, BTreeMap<Subject, Entry>> {

@@ -3,10 +3,10 @@
 use std::{io, path::PathBuf, sync::Arc, time::Duration};
 
 use bursar_domain::{ServerId, StorePointId, projection};
-use bursar_net::{ActiveCredentials, Address, Blocking, Dialer, Entropy, Files, Folder, HostFacts, Volumes, WallClock};
+use bursar_net::{ActiveCredentials, Address, Blocking, Dialer, Entropy, Files, HostFacts, Volumes, WallClock};
 use tokio::sync::watch;
 
-use super::{AgreedLevel, DiskUsage, FleetProjection};
+use super::{AgreedLevel, DiskUsage, FleetProjection, OpenFolder};
 
 pub struct Machine {
     pub server: ServerId,
@@ -49,9 +49,6 @@ pub struct OwnDisk {
     /// The file with the progress of each scrub.
     pub scrub_positions: PathBuf,
 }
-
-/// Opens a directory, and may block.
-pub type OpenFolder = Box<dyn Fn() -> io::Result<Box<dyn Folder>> + Send + Sync>;
 
 /// Finds the directory of a store point. The result refuses to open one that is missing or foreign.
 pub type Locate = Box<dyn Fn(StorePointId, &projection::StorePoint) -> OpenFolder + Send + Sync>;

@@ -313,7 +313,7 @@ mod tests {
         let (reports, _outgoing) = Reports::new();
         reports.queue(Report::DroppedStorePoints(Vec::new()));
         let mut sent = std::pin::pin!(reports.until_sent(Subject::DroppedStorePoints));
-        assert!(tokio::time::timeout(BATCH_INTERVAL, &mut sent).await.is_err());
+        assert!(tokio::time::timeout(Duration::from_secs(10), &mut sent).await.is_err());
         assert_eq!(reports.next_batch().await.len(), 1);
         assert!(tokio::time::timeout(BATCH_INTERVAL, sent).await.is_ok());
     }

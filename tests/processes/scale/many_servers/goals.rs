@@ -225,7 +225,7 @@ async fn recovery_from(fleet: &mut Fleet, count: usize, busy_loops: usize, fail:
     Recovery { took, alerts }
 }
 
-fn restart_all(fleet: &mut Fleet) {
+fn kill_and_start_all(fleet: &mut Fleet) {
     fleet.kill_all();
     fleet.ids().into_iter().for_each(|id| fleet.restart(id));
 }
@@ -265,7 +265,7 @@ async fn check_goals(server_runtime: &Handle) {
     let leader = fleet.leader().await;
     let failover = recovery_from(&mut fleet, count, 0, |fleet| fleet.kill(leader)).await;
     shared.stop_taking_turns(count);
-    let restart = recovery_from(&mut fleet, count, BUSY_LOOPS, restart_all).await;
+    let restart = recovery_from(&mut fleet, count, BUSY_LOOPS, kill_and_start_all).await;
 
     assert!(servers.try_join_next().is_none(), "a server has stopped");
     assert!(failover.alerts.is_empty(), "alerts after the failover: {:#?}", failover.alerts);
