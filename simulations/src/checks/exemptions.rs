@@ -8,6 +8,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use bursar_domain::DeviceId;
 use serde::Deserialize;
 
+use super::copies::Key;
+
 /// The fault that explains an exemption.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -63,6 +65,8 @@ pub(crate) struct Exemption {
 #[derive(Debug, Default)]
 pub(crate) struct Exemptions {
     granted: BTreeSet<Exemption>,
+    /// The objects that a fault has damaged in one copy, each with the size of its file.
+    damaged: BTreeMap<(DeviceId, Key), u64>,
     /// Those that were used, each with whether the trace has it.
     used: Mutex<BTreeMap<Exemption, bool>>,
 }
@@ -72,7 +76,31 @@ impl Exemptions {
         self.granted.insert(Exemption { device, cause });
     }
 
-    /// Ends all exemptions, and returns them.
+    pub fn grant_damage(&mut self, device: DeviceId, key: Key, bytes: u64) {
+        self.damaged.insert((device, key), bytes);
+    }
+
+    pub fn end_damage(&mut self, is_repaired: impl Fn(DeviceId, &Key) -> bool) {
+        self.damaged.retain(|(device, key), _| !is_repaired(*device, key));
+    }
+
+    pub fn is_damaged(&self, device: DeviceId, key: &Key) -> bool {
+        self.damaged.contains_key(&(device, key.clone()))
+    }
+
+    pub fn has_damage(&self, device: DeviceId) -> bool {
+        self.damaged.keys().any(|(owner, _)| *owner == device)
+    }
+
+    pub fn damaged_bytes(&self) -> u64 {
+        self.damaged.values().sum()
+    }
+
+    pub fn excuse_damage(&self, device: DeviceId, key: &Key) -> bool {
+        self.excuse_if(self.is_damaged(device, key), device, Cause::DamagedFile)
+    }
+
+    /// Ends those that were [granted](Self::grant) for a whole archive, and returns them.
     pub fn end(&mut self) -> BTreeSet<Exemption> {
         std::mem::take(&mut self.granted)
     }
@@ -104,6 +132,10 @@ impl Exemptions {
             self.used().entry(Exemption { device, cause }).or_default();
         }
         applies
+    }
+
+    pub fn was_used(&self, device: DeviceId, cause: Cause) -> bool {
+        self.used().contains_key(&Exemption { device, cause })
     }
 
     /// Those that were used for the first time since the last call.
@@ -141,5 +173,19 @@ mod tests {
 
         exemptions.end();
         assert!(!exemptions.excuse_home(DEVICE));
+    }
+
+    #[test]
+    fn damage_excuses_one_object_until_its_repair() {
+        let [damaged, other] = ["damaged", "other"].map(|name| Key::parse(name).unwrap());
+        let mut exemptions = Exemptions::default();
+        exemptions.grant_damage(DEVICE, damaged.clone(), 100);
+
+        assert!(!exemptions.excuse_damage(DEVICE, &other) && !exemptions.excuse_home(DEVICE));
+        exemptions.end_damage(|_, key| *key == other);
+        assert!(exemptions.excuse_damage(DEVICE, &damaged));
+
+        exemptions.end_damage(|_, key| *key == damaged);
+        assert!(!exemptions.excuse_damage(DEVICE, &damaged));
     }
 }

@@ -8,7 +8,6 @@ mod alerts;
 mod archives;
 mod certificates;
 mod cleanups;
-mod copies;
 mod damage;
 mod decisions;
 mod election_events;
@@ -31,7 +30,6 @@ mod promotions;
 mod quotas;
 mod refusals;
 mod removed_servers;
-mod repositories;
 mod repository_terms;
 mod retention;
 mod reused_ids;
@@ -55,15 +53,13 @@ use crate::workload::overview::Overview;
 use crate::workload::{Backups, Claim};
 
 pub use alarms::Alarms;
-pub(crate) use archives::{HEADER_BYTES, directory_of_copy, file_of_object, has_objects, object_of_file};
-pub(crate) use copies::DUPLICATES;
 pub use decisions::Decisions;
 pub use endings::Endings;
 pub use epochs::Epochs;
 pub use journals::Journals;
 pub use leaders::Leaders;
 pub use maintenance::Maintenance;
-pub(crate) use mirrors::{holds_unrepairable_trash, lasting_files, sources};
+pub(crate) use mirrors::sources;
 pub use notifications::Notifications;
 pub use open_alerts::OpenAlerts;
 pub use permissions::Permissions;
@@ -71,7 +67,6 @@ pub use preconditions::Preconditions;
 pub use projections::Projections;
 pub use promotions::Promotions;
 pub use refusals::Refusals;
-pub(crate) use repositories::StoredFile;
 pub use reused_ids::ReusedIds;
 pub use streams::Streams;
 pub use terms::Terms;
@@ -98,12 +93,12 @@ pub trait FaultContext {
     /// then stop and stay down, and the projection of a server may differ. Disks for archives do not stop a process.
     fn lost_disk_or_data(&self, process: &str) -> bool;
 
-    /// Reports whether the disk for archives at `path` has ever failed, hung or been mounted elsewhere. Reports about it may then
-    /// be late.
+    /// Reports whether the disk for archives at `path` has failed, hung or been mounted elsewhere since the fleet last recovered.
+    /// Reports about it may then be late.
     fn archive_disk_ever_failed(&self, process: &str, path: &str) -> bool;
 
-    /// Reports whether the disk for archives at `path` was full, and the data directory of its server was full or lost. Neither
-    /// inventory may then have a deletion, and the object counts as missing.
+    /// Reports whether the disk for archives at `path` was full, and the data directory of its server was full or lost, since the
+    /// fleet last recovered. Neither inventory may then have a deletion, and the object counts as missing.
     fn both_inventories_ever_failed(&self, _process: &str, _path: &str) -> bool {
         false
     }
@@ -195,6 +190,7 @@ impl Invariants {
         self.refusals.check_new(&self.journals, observers.claims)?;
         if let Some(backups) = observers.backups {
             self.checks += 1;
+            archives::check_responses(backups)?;
             // A pass soon ends what is wrong in a mirror.
             mirrors::check_validity(self.journals.state(), fleet, backups)?;
             if self.checks.is_multiple_of(DISKS_EVERY) {
@@ -221,9 +217,10 @@ impl Invariants {
         if fleet.leader().is_none() && fleet.planned_servers(state).any(|server| is_ahead(server.id)) {
             return Ok(());
         }
-        self.mirrored_objects.check_new(state, fleet, backups)?;
+        if backups.has_mirrors {
+            self.mirrored_objects.check_new(state, fleet, backups)?;
+        }
         archives::check_new(state, fleet, backups)?;
-        repositories::check_new(state, fleet, backups)?;
         self.quotas.check_new(state, fleet, backups)
     }
 
@@ -301,10 +298,10 @@ impl Invariants {
         &self,
         fleet: &Fleet,
         backups: &Backups,
-        fault_context: &dyn FaultContext,
+        _fault_context: &dyn FaultContext,
     ) -> Result<(), InvariantViolation> {
-        archives::check_final(self.journals.state(), fleet, backups, fault_context)?;
-        if backups.mirrors.exist { mirrors::check_final(self.journals.state(), fleet, backups, fault_context) } else { Ok(()) }
+        archives::check_final(self.journals.state(), fleet, backups)?;
+        if backups.has_mirrors { mirrors::check_final(self.journals.state(), fleet) } else { Ok(()) }
     }
 
     /// Verifies everything stored on the nodes of the given processes.

@@ -16,6 +16,8 @@ struct LoggedFault {
     kind: FaultKind,
     /// `None` while it is in effect.
     until: Option<Instant>,
+    /// Whether the fleet has recovered from it.
+    is_overcome: bool,
 }
 
 /// A fault that is in effect until this guard is dropped.
@@ -28,7 +30,7 @@ impl FaultLog {
     /// Records that a fault begins now.
     pub fn begin(&self, kind: &FaultKind) -> ActiveFault {
         let mut faults = self.faults();
-        faults.push(LoggedFault { kind: kind.clone(), until: None });
+        faults.push(LoggedFault { kind: kind.clone(), until: None, is_overcome: false });
         ActiveFault { fault_log: self.clone(), index: faults.len() - 1 }
     }
 
@@ -37,6 +39,17 @@ impl FaultLog {
         let (now, within) = (Instant::now(), Duration::from_millis(within_ms));
         let is_recent = |until: Option<Instant>| until.is_none_or(|until| until + within >= now);
         self.faults().iter().any(|fault| is_recent(fault.until) && matches(&fault.kind))
+    }
+
+    /// The faults that have ended explain nothing from now on.
+    pub(crate) fn note_recovery(&self) {
+        for fault in self.faults().iter_mut() {
+            fault.is_overcome = fault.until.is_some();
+        }
+    }
+
+    pub(crate) fn occurred_since_recovery(&self, matches: impl Fn(&FaultKind) -> bool) -> bool {
+        self.faults().iter().any(|fault| !fault.is_overcome && matches(&fault.kind))
     }
 
     /// The faults that are in effect, oldest first.
@@ -74,5 +87,16 @@ mod tests {
         drop(loss);
         sleep(Duration::from_secs(5)).await;
         assert!(fault_log.occurred(5_000, is_loss) && !fault_log.occurred(4_999, is_loss));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn recovery_overcomes_only_a_fault_that_has_ended() {
+        let fault_log = FaultLog::default();
+        let loss = fault_log.begin(&FaultKind::PowerLossEverywhere);
+        fault_log.note_recovery();
+        drop(loss);
+        assert!(fault_log.occurred_since_recovery(|_| true));
+        fault_log.note_recovery();
+        assert!(!fault_log.occurred_since_recovery(|_| true));
     }
 }

@@ -6,8 +6,6 @@ use crate::faults::fault_log::FaultLog;
 use crate::plan::{FaultKind, Plan, Role};
 use crate::simulation::Simulation;
 
-/// Longer than any run.
-const EVER_MS: u64 = 24 * 3_600 * 1_000;
 /// The mount point of a system disk.
 const SYSTEM_DISK: &str = "/";
 /// A node that started on a failing disk may still end for this long after the disk works again.
@@ -144,7 +142,7 @@ impl FaultContext for InjectedFaults<'_> {
 
     fn archive_disk_ever_failed(&self, process: &str, path: &str) -> bool {
         let host = self.host_of(process);
-        self.fault_log.occurred(EVER_MS, |kind| match kind {
+        self.fault_log.occurred_since_recovery(|kind| match kind {
             FaultKind::HangingDisks { host: affected } => affected == host,
             FaultKind::ReadOnlyDisk { host: affected, path: failing }
             | FaultKind::FailingDisk { host: affected, path: failing, .. }
@@ -157,7 +155,7 @@ impl FaultContext for InjectedFaults<'_> {
     }
 
     fn both_inventories_ever_failed(&self, process: &str, path: &str) -> bool {
-        let occurred = |fault: FaultKind| self.fault_log.occurred(EVER_MS, |kind| *kind == fault);
+        let occurred = |fault: FaultKind| self.fault_log.occurred_since_recovery(|kind| *kind == fault);
         let was_full = |path: &str| occurred(FaultKind::FullDisk { host: self.host_of(process).into(), path: path.into() });
         was_full(path) && (was_full(SYSTEM_DISK) || occurred(FaultKind::LostServer { process: process.into() }))
     }

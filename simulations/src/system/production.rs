@@ -429,6 +429,7 @@ impl SystemUnderTest for Production {
             self.wait_for_alerts(simulation).await?;
             self.wait_for_notifications(simulation).await?;
             self.wait_for_convergence(simulation, core).await?;
+            self.end_exemptions_for_damage(simulation);
             self.try_revoked(simulation).await?;
         }
         self.invariants().verify(self.fleet(), core)

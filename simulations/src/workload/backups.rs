@@ -14,11 +14,12 @@ use bursar_wire::client::{Answer, Change, Client, ClientError};
 use bursar_wire::query::Consistency;
 use bytes::Bytes;
 
-use super::mirrors::Mirrors;
 use super::moves::DESTINATION;
 use super::restic::Repository;
 use super::{OperationOutcome, Worker, cursor_of};
+use crate::checks::copies::Key;
 use crate::checks::exemptions::{Cause, Exemption, Exemptions};
+use crate::checks::expected::Expected;
 use crate::runtime::random::RandomStreams;
 
 /// What the storage servers have acknowledged.
@@ -26,7 +27,7 @@ use crate::runtime::random::RandomStreams;
 pub struct Backups {
     /// Has no entry while the outcome of a put or a deletion is unknown.
     pub objects: BTreeMap<(ArchiveId, ObjectName), Acknowledged>,
-    /// The objects that a fault has damaged in their home, while another copy had them.
+    /// The objects of the reference client that a fault has damaged in their home, while another copy had them.
     pub damaged: BTreeSet<(ArchiveId, ObjectName)>,
     /// The objects that their device has begun to delete.
     pub(crate) deletions: BTreeSet<(ArchiveId, ObjectName)>,
@@ -42,13 +43,30 @@ pub struct Backups {
     pub(crate) exemptions: Exemptions,
     /// Whether the restic devices were added at a feature level at which no rotation changes their files.
     pub(crate) keeps_device_files: bool,
-    pub(crate) mirrors: Mirrors,
+    /// Whether the fleet has the destination [`OFFSITE`](super::OFFSITE).
+    pub(crate) has_mirrors: bool,
 }
 
 impl Backups {
     /// The stored archives of its devices, with their mirrors.
     pub(crate) fn archives<'s>(&self, state: &'s State) -> impl Iterator<Item = &'s Archive> {
         state.archives().iter().map(|row| &**row).filter(|row| row.status.is_stored() && self.devices.contains(&row.device))
+    }
+
+    /// For each of its devices.
+    pub(crate) fn expected(&self, state: &State) -> impl Iterator<Item = Expected<'_>> {
+        let revision = state.revision();
+        self.devices.iter().map(move |device| Expected::of(self, *device, revision))
+    }
+
+    /// A fault has damaged the file of an object in this archive or mirror.
+    pub(crate) fn expect_damage(&mut self, archive: &Archive, key: Key, bytes: u64) {
+        if let Key::Named(name) = &key
+            && !archive.is_mirror()
+        {
+            self.damaged.insert((archive.id, name.clone()));
+        }
+        self.exemptions.grant_damage(archive.device, key, bytes);
     }
 
     /// `cause` is for the homes on the store point.
@@ -213,6 +231,12 @@ impl Worker {
             let _damaged_until_its_repair = async { self.connect(&ticket).await?.verify(&name).await }.await;
         }
         Ok(())
+    }
+
+    /// The remedy for a deletion that no disk had room to record.
+    pub(crate) async fn delete_again(&self, archive: ArchiveId, name: &ObjectName) -> Result<(), OperationOutcome> {
+        let ticket = self.ticket_for(archive, TicketAccess::Backup).await?;
+        async { self.connect(&ticket).await?.delete(name).await }.await.map_err(|error| outcome_of(&error))
     }
 
     async fn put_with(&mut self, ticket: &Ticket, bytes: u32) -> Result<(), ArchiveError> {

@@ -1,9 +1,6 @@
-//! The operator who has the archives mirrored, and what the checks must know about the mirrors.
-
-use std::collections::BTreeSet;
+//! The operator who has the archives mirrored.
 
 use bursar_domain::{ArchiveId, DestinationId, State, mirror, server, store_point};
-use bursar_protocol::ObjectName;
 use serde_json::json;
 
 use super::moves::DESTINATION;
@@ -13,14 +10,6 @@ use super::{OperationOutcome, Worker, path_of};
 pub(crate) const OFFSITE: u64 = 3;
 /// Some faults outlast it, and others do not.
 const LAG_LIMIT_SECONDS: u32 = 10;
-
-#[derive(Debug, Default)]
-pub(crate) struct Mirrors {
-    /// Whether the fleet has the destination [`OFFSITE`].
-    pub exist: bool,
-    /// The objects of devices that a fault has damaged in their mirror, while the source had them.
-    pub damaged: BTreeSet<ObjectName>,
-}
 
 impl Worker {
     pub(super) async fn start_mirroring(&mut self, rate_kib: u32) -> Result<(), OperationOutcome> {

@@ -57,7 +57,7 @@ impl Worker {
     }
 
     fn has_mirrors(&self) -> bool {
-        self.shared.backups().mirrors.exist
+        self.shared.backups().has_mirrors
     }
 
     async fn is_offsite(&self, store_point: u64) -> Result<bool, OperationOutcome> {

@@ -9,8 +9,8 @@ use bursar_domain::archive::Location;
 use bursar_domain::archive_move::{Cleanup, Stage};
 use bursar_domain::{MoveId, State};
 
-use super::archives::{has_objects, store_point_of};
 use super::{InvariantViolation, broken};
+use crate::checks::copies::{has_objects, store_point_of};
 use crate::system::fleet::Fleet;
 
 #[derive(Debug, Default)]

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bursar_domain::archive::{Archive, Damage};
+use bursar_domain::archive::Damage;
 use bursar_domain::{ArchiveId, DeviceId, State};
 
-use super::archives::store_point_of;
-use super::repositories::StoredFile;
 use super::{FaultContext, InvariantViolation, broken};
+use crate::checks::copies::{Key, store_point_of};
 use crate::checks::exemptions::Cause;
+use crate::checks::expected::Expected;
 use crate::system::fleet::Fleet;
 use crate::workload::Backups;
 
@@ -46,24 +46,18 @@ impl DamageReports {
             }
             let has_failed = disks.iter().any(|disk| faults.archive_disk_ever_failed(&disk.process, &disk.path));
             let were_full = disks.iter().any(|disk| faults.both_inventories_ever_failed(&disk.process, &disk.path));
+            let key = Key::of_damage(damage);
+            let required = Expected::of(backups, archive.device, state.revision()).required;
+            let may_be_deleted = key.as_ref().is_some_and(|key| !required.contains(key));
             let exemptions = &backups.exemptions;
-            let is_explained = exemptions.excuse_if(is_injected(archive, damage, backups), archive.device, Cause::DamagedFile)
+            let is_explained = key.is_some_and(|key| exemptions.excuse_damage(archive.device, &key))
                 || exemptions.excuse_any_copy(archive.device)
                 || exemptions.excuse_if(has_failed, archive.device, Cause::FailedDisk)
-                || exemptions.excuse_if(were_full, archive.device, Cause::FullDisks);
+                || exemptions.excuse_if(were_full && may_be_deleted, archive.device, Cause::FullDisks);
             if !is_explained {
                 return Err(broken("no-false-damage", format!("no fault explains the damage {damage:?} of {}", archive.id)));
             }
         }
         Ok(())
-    }
-}
-
-fn is_injected(archive: &Archive, damage: &Damage, backups: &Backups) -> bool {
-    let Damage::Objects { first, .. } = damage else { return false };
-    match backups.repositories.iter().find(|repository| repository.device == archive.device) {
-        Some(repository) => StoredFile::of_object(first).is_some_and(|file| repository.damaged.contains(&file.key)),
-        // Each name is used once, in all archives.
-        None => backups.damaged.iter().map(|(_, name)| name).chain(&backups.mirrors.damaged).any(|name| name.as_str() == first),
     }
 }

@@ -7,9 +7,8 @@ use std::collections::BTreeMap;
 use bursar_domain::store_point::Quota;
 use bursar_domain::{State, StorePointId};
 
-use super::archives::{HEADER_BYTES, directory_of};
 use super::{InvariantViolation, broken};
-use crate::plan::OBJECT_BYTES_MAX;
+use crate::checks::copies::{HEADER_BYTES, directory_of};
 use crate::system::fleet::Fleet;
 use crate::workload::Backups;
 
@@ -22,9 +21,7 @@ pub(super) struct Quotas {
 impl Quotas {
     pub(super) fn check_new(&mut self, state: &State, fleet: &Fleet, backups: &Backups) -> Result<(), InvariantViolation> {
         // A repair may exceed the quota by its object.
-        let of_restic =
-            backups.repositories.iter().flat_map(|it| it.damaged.iter().map(|key| it.objects[key].contents.len() as u64));
-        let repaired = (backups.damaged.len() + backups.mirrors.damaged.len()) as u64 * OBJECT_BYTES_MAX + of_restic.sum::<u64>();
+        let repaired = backups.exemptions.damaged_bytes();
         let guids = Vec::from_iter(backups.archives(state).map(|archive| archive.guid.to_string()));
         for row in state.store_points().iter().filter(|row| row.is_present()) {
             let Quota::Bytes(quota) = row.quota else { continue };

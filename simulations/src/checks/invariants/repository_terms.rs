@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use bursar_domain::repository::{self, Terms};
 use bursar_domain::{ArchiveId, Cursor, Event, State, archive, archive_move, cluster};
 
-use super::archives::directory_of_copy;
 use super::{InvariantViolation, Journals, broken};
+use crate::checks::copies::directory_of_copy;
 use crate::system::fleet::Fleet;
 
 /// The directory with a file for each repository, in the data directory of a server.

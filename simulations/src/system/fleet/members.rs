@@ -8,7 +8,7 @@ use bursar_wire::client::{Change, Client};
 use bursar_wire::cluster::{InviteMember, IssuedInvitation, Member, MemberIntent};
 use bursar_wire::invitation::Invitation;
 use bursar_wire::query::ReadQuery;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::authority_nodes::Initialisation;
 use super::servers::STOP_DELAY;
@@ -20,8 +20,9 @@ use crate::simulation::Simulation;
 
 /// A node that never catches up with the writes also makes progress.
 const CATCH_UP_STEPS_MAX: u32 = 3;
-/// Some client writes within this time.
-const BARE_MAJORITY_FOR: Duration = Duration::from_secs(2);
+/// Some client writes within this time, unless other faults prevent that.
+const BARE_MAJORITY_FOR: Duration = Duration::from_secs(5);
+const COMMIT_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 impl Fleet {
     /// Adds a node that is not a member, and returns when it has joined. Retries every step that fails.
@@ -174,7 +175,7 @@ impl Fleet {
             let others = self.other_voters(node);
             let (without_write, with_write) = others.split_at(others.len() / 2);
             disable_all(without_write);
-            sleep(BARE_MAJORITY_FOR).await;
+            let _unless_there_is_no_quorum = timeout(BARE_MAJORITY_FOR, self.until_new_commit(node)).await;
             stop_and_damage().await;
             disable_all(with_write);
             enable_all(without_write);
@@ -199,6 +200,18 @@ impl Fleet {
         }
         lock(&node.lifecycle).has_damaged_log = false;
         Ok(())
+    }
+
+    /// Returns when the node has applied a change that was not in flight at the call, and no node has applied a later one. The last
+    /// write to its log is then most likely an acknowledged one.
+    async fn until_new_commit(&self, node: &AuthorityNode) {
+        let revision_of = |node: &AuthorityNode| node.running().map(|(_, running)| running.latest().revision());
+        let newest = || self.authority_nodes.iter().filter_map(revision_of).max();
+        sleep(STOP_DELAY).await;
+        let before = newest();
+        while newest() <= before || revision_of(node) < newest() {
+            sleep(COMMIT_POLL_INTERVAL).await;
+        }
     }
 
     /// The voters that have joined, except for one. The leader is the last of them.

@@ -1,23 +1,23 @@
 //! Archives before the first fault of a plan, damage to their objects, and the time after the last fault: all moves must finish.
 
 use std::collections::BTreeSet;
-use std::io;
 use std::time::Duration;
 
 use bursar_domain::State;
-use bursar_domain::archive::Location;
+use bursar_domain::archive::Archive;
 use bursar_domain::archive_move::{Cleanup, Stage};
-use bursar_net::Volumes;
 use tokio::time::Instant;
 
 use super::{POLL_INTERVAL, Production, carry_out};
-use crate::checks::invariants::{FaultContext, InvariantViolation, directory_of_copy, file_of_object};
+use crate::checks::copies::{Key, directory_of_copy, objects_at};
+use crate::checks::exemptions::Cause;
+use crate::checks::expected::Expected;
+use crate::checks::invariants::{FaultContext, InvariantViolation};
 use crate::faults::injected_faults::InjectedFaults;
 use crate::faults::wrong_clocks::WrongClocks;
 use crate::plan::clients::{ARCHIVE_OPERATOR, REPOSITORY_OPERATOR};
 use crate::plan::{Accident, Action, Operation};
 use crate::simulation::Simulation;
-use crate::system::fleet::Fleet;
 use crate::workload::OperationOutcome;
 
 /// The time limit for moves and their cleanup. After clocks have jumped forward, the time of the ledger stands still for minutes.
@@ -31,7 +31,7 @@ impl Production {
         let plan = &simulation.plan;
         let store_points = plan.topology.hosts.iter().map(|host| host.disks.len() as u64).sum();
         let failed = |error: String| InvariantViolation::new("setup", format_args!("cannot prepare archives: {error}"));
-        self.workload().backups().mirrors.exist = plan.has_mirrors();
+        self.workload().backups().has_mirrors = plan.has_mirrors();
         let operator = self.special_worker(simulation, ARCHIVE_OPERATOR);
         let mut operator = operator.lock().await;
         operator.configure_archives_with(store_points, plan.knobs.quota_bytes).await.map_err(failed)?;
@@ -89,27 +89,63 @@ impl Production {
         let state = states
             .max_by_key(|state| state.revision())
             .filter(|state| state.revision() >= self.invariants().journals.state().revision())?;
-        let mut backups = self.workload.get()?.backups();
+        let backups = self.workload.get()?.backups();
         let mut candidates = Vec::new();
-        for row in state
-            .moves()
-            .iter()
-            .filter(|row| row.stage == Stage::Switched && matches!(row.cleanup, Some(Cleanup::Scheduled { .. })))
-        {
-            let leftover = fleet.disks_of(row.route.from.server).durable_entries(&directory_of_copy(&state, row.route.from))?;
-            let home = state.archives().get(row.archive)?.home;
-            let stored =
-                backups.objects.iter().filter(|((archive, _), object)| *archive == row.archive && object.stored.is_some());
-            let repairable =
-                stored.filter(|(key, _)| leftover.contains_key(&file_of_object(&key.1)) && !backups.damaged.contains(key));
-            candidates.extend(repairable.map(|(key, _)| (key.clone(), home)));
+        for row in state.moves().iter().filter(|row| row.stage == Stage::Switched) {
+            let archive = state.archives().get(row.archive)?;
+            if matches!(row.cleanup, Some(Cleanup::Scheduled { .. })) && archive.repository.is_none() {
+                let required = Expected::of(&backups, archive.device, state.revision()).required;
+                let leftover = objects_at(&state, fleet, row.route.from)?.into_iter();
+                let repairable = leftover.filter(|object| object.file.is_some() && required.contains(&object.key));
+                candidates.extend(repairable.map(|object| (&**archive, object.name)));
+            }
         }
-        let (key, home) = candidates.swap_remove(usize::try_from(choice.checked_rem(candidates.len() as u64)?).expect("few"));
-        let damaged = damage_file(&state, fleet, home, &file_of_object(&key.1), accident, choice);
-        damaged.ok().map(|()| _ = backups.damaged.insert(key))
+        drop(backups);
+        self.damage_one_file(&state, candidates, accident, choice)
     }
 
-    /// Waits until no move is active, no copy is left over, and all mirrors have caught up. That ends all exemptions.
+    /// Each candidate is an archive with the name of a file in its home. No object is damaged twice.
+    pub(super) fn damage_one_file(
+        &self,
+        state: &State,
+        mut candidates: Vec<(&Archive, String)>,
+        accident: Accident,
+        choice: u64,
+    ) -> Option<()> {
+        let mut backups = self.workload.get()?.backups();
+        candidates
+            .retain(|(archive, file)| Key::of_file(file).is_some_and(|key| !backups.exemptions.is_damaged(archive.device, &key)));
+        let index = usize::try_from(choice.checked_rem(candidates.len() as u64)?).expect("few");
+        let (archive, file) = candidates.swap_remove(index);
+        let disks = self.fleet().disks_of(archive.home.server);
+        let directory = directory_of_copy(state, archive.home);
+        let bytes = disks.durable_entries(&directory)?.remove(&file)??.len() as u64;
+        // This also fails while the disk is pulled or exchanged.
+        disks.flip_bit(&directory.join(&file), choice).ok()?;
+        if accident == Accident::VanishedFile {
+            disks.erase(&directory.join(&file));
+        }
+        backups.expect_damage(archive, Key::of_file(&file)?, bytes);
+        Some(())
+    }
+
+    /// For a fleet that has converged after [`wait_for_moves`](Self::wait_for_moves), so that no report is on its way. Damage in the
+    /// trash can be found at any time, and is excused until the object has left it.
+    pub(super) fn end_exemptions_for_damage(&self, simulation: &Simulation) {
+        simulation.fault_log.note_recovery();
+        let state = self.invariants().journals.state().clone();
+        let mut backups = self.workload().backups();
+        let mut unchecked = BTreeSet::new();
+        for archive in backups.archives(&state) {
+            let required = Expected::of(&backups, archive.device, state.revision()).required;
+            let keys = objects_at(&state, self.fleet(), archive.home).into_iter().flatten().map(|object| object.key);
+            unchecked.extend(keys.filter(|key| !required.contains(key)));
+        }
+        backups.exemptions.end_damage(|_, key| !unchecked.contains(key));
+    }
+
+    /// Waits until no move is active, no copy is left over, and all mirrors have caught up. That ends the exemptions for
+    /// whole archives.
     pub(super) async fn wait_for_moves(&self, simulation: &Simulation) -> Result<(), InvariantViolation> {
         // In other plans, accidents can have destroyed objects, whose leftovers then stay.
         if !simulation.plan.has_archives() {
@@ -119,7 +155,7 @@ impl Production {
         let mut verified_at = Instant::now();
         loop {
             if verified_at.elapsed() >= VERIFIED_AFTER {
-                self.checking(simulation, self.verify_damaged_archives(simulation)).await?;
+                self.checking(simulation, self.apply_remedies_for_damage(simulation)).await?;
                 verified_at = Instant::now();
             }
             self.checking(simulation, self.unblock_mirrors(simulation)).await?;
@@ -141,30 +177,28 @@ impl Production {
         }
     }
 
-    /// An object that a failing disk could not read counts as damaged until it is read again. All other damage needs no operator.
-    async fn verify_damaged_archives(&self, simulation: &Simulation) {
+    /// An object that a failing disk could not read counts as damaged until it is read again. One whose deletion found no room counts
+    /// as missing until it is deleted again. All other damage needs no operator.
+    async fn apply_remedies_for_damage(&self, simulation: &Simulation) {
         let state = self.invariants().journals.state().clone();
         let operator = self.special_worker(simulation, ARCHIVE_OPERATOR);
-        for archive in state.archives().iter().filter(|archive| archive.damage.is_some()) {
+        for archive in state.archives().iter() {
+            let Some(damage) = &archive.damage else { continue };
             let Some(home) = state.store_points().get(archive.home.store_point) else { continue };
             if InjectedFaults::of(simulation).archive_disk_ever_failed(self.fleet().process_of(home.server), home.path.as_str()) {
                 let _repeated_later = operator.lock().await.verify_archive(archive.id).await;
             }
+            let Some(Key::Named(name)) = Key::of_damage(damage) else { continue };
+            let lacks_deletion = {
+                let backups = self.workload().backups();
+                let key = (archive.id, name.clone());
+                backups.exemptions.was_used(archive.device, Cause::FullDisks)
+                    && backups.deletions.contains(&key)
+                    && backups.objects.get(&key).is_none_or(|last| last.stored.is_none())
+            };
+            if lacks_deletion {
+                let _repeated_later = operator.lock().await.delete_again(archive.id, &name).await;
+            }
         }
-    }
-}
-
-pub(super) fn damage_file(
-    state: &State,
-    fleet: &Fleet,
-    copy: Location,
-    file: &str,
-    accident: Accident,
-    bit: u64,
-) -> io::Result<()> {
-    let (disks, directory) = (fleet.disks_of(copy.server), directory_of_copy(state, copy));
-    match accident {
-        Accident::FlippedBit => disks.flip_bit(&directory.join(file), bit),
-        Accident::VanishedFile => disks.volumes().open(&directory)?.remove(file),
     }
 }

@@ -1,13 +1,15 @@
 //! Damage to one of the two copies of a mirrored archive, and the operator who lets the mirrors catch up.
 
-use bursar_domain::mirror;
+use bursar_domain::archive::Archive;
+use bursar_domain::{State, mirror};
 
 use super::Production;
-use super::archives::damage_file;
-use crate::checks::invariants::{StoredFile, holds_unrepairable_trash, lasting_files, object_of_file, sources};
+use crate::checks::copies::{Key, lasting_files, objects_at};
+use crate::checks::invariants::sources;
 use crate::plan::clients::ARCHIVE_OPERATOR;
 use crate::plan::{Accident, Side};
 use crate::simulation::Simulation;
+use crate::system::fleet::Fleet;
 
 impl Production {
     pub(super) async fn unblock_mirrors(&self, simulation: &Simulation) {
@@ -22,33 +24,31 @@ impl Production {
         }
     }
 
-    /// Damages an object that both copies have, and that no fault has damaged before.
+    /// Damages an object that both copies have.
     pub(super) fn damage_mirrored_object(&self, side: Side, accident: Accident, choice: u64) -> Option<()> {
-        let (fleet, state) = (self.fleet(), self.invariants().journals.state().clone());
-        let mut backups = self.workload.get()?.backups();
+        let state = self.invariants().journals.state().clone();
         let mut candidates = Vec::new();
         for (source, mirror) in sources(&state).filter_map(|source| Some((source, mirror::partner(&state, source)?))) {
-            let repository = backups.repositories.iter().position(|repository| repository.archive == source.id);
-            let mirrored = lasting_files(&state, fleet, mirror);
-            for (file, contents) in lasting_files(&state, fleet, source) {
-                let key = (source.id, object_of_file(&file)?);
-                let in_repository = repository.zip(StoredFile::parse(&file).map(|stored| stored.key));
-                let was_damaged = backups.damaged.contains(&key)
-                    || backups.mirrors.damaged.contains(&key.1)
-                    || in_repository.is_some_and(|(index, key)| backups.repositories[index].damaged.contains(&key));
-                if mirrored.get(&file) == Some(&contents) && !was_damaged {
-                    candidates.push((if side == Side::Source { source.home } else { mirror.home }, file, key, in_repository));
+            let mirrored = lasting_files(&state, self.fleet(), mirror);
+            for (file, contents) in lasting_files(&state, self.fleet(), source) {
+                if mirrored.get(&file) == Some(&contents) {
+                    candidates.push((if side == Side::Source { source } else { mirror }, file));
                 }
             }
         }
-        let index = usize::try_from(choice.checked_rem(candidates.len() as u64)?).expect("few");
-        let (home, file, key, in_repository) = candidates.swap_remove(index);
-        damage_file(&state, fleet, home, &file, accident, choice).ok()?;
-        match (in_repository, side) {
-            (Some((index, key)), _) => backups.repositories[index].damaged.insert(key),
-            (None, Side::Source) => backups.damaged.insert(key),
-            (None, Side::Mirror) => backups.mirrors.damaged.insert(key.1),
-        };
-        Some(())
+        self.damage_one_file(&state, candidates, accident, choice)
     }
+}
+
+/// Whether a mass deletion holds a damaged object in the trash of one copy, and the disk of the other copy lacks that object.
+/// Such damage ends only when the trash expires.
+fn holds_unrepairable_trash(state: &State, fleet: &Fleet, source: &Archive) -> bool {
+    let is_unrepairable = |damaged: &Archive, other: &Archive| {
+        let Some(key) = damaged.damage.as_ref().and_then(Key::of_damage) else { return false };
+        let with_key =
+            |copy: &Archive| objects_at(state, fleet, copy.home).into_iter().flatten().filter(|object| object.key == key);
+        with_key(damaged).any(|object| !object.is_visible) && with_key(other).all(|object| object.file.is_none())
+    };
+    source.repository.as_ref().is_some_and(|repository| repository.trash.is_held)
+        && mirror::partner(state, source).is_some_and(|mirror| is_unrepairable(mirror, source) || is_unrepairable(source, mirror))
 }

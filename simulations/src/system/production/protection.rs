@@ -91,7 +91,7 @@ impl Production {
         match shown.cause.as_ref().map_or("", |cause| cause.code.as_str()) {
             // The trial restores only the last backup. `no-false-damage` asks for the fault behind the report.
             "archive_damaged" => archive.damage.is_some(),
-            "objects_lost" => !model.damaged.is_empty() || backups.exemptions.excuse_home(model.device),
+            "objects_lost" => backups.exemptions.has_damage(model.device) || backups.exemptions.excuse_home(model.device),
             "archive_lost" | "snapshots_vanished" => backups.exemptions.excuse_home(model.device),
             "mass_deletion" => model.snapshots.values().any(|snapshot| snapshot.forgotten.is_some()),
             // A server that is cut off from the authority keeps serving.

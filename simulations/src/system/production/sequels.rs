@@ -55,6 +55,7 @@ impl Production {
             self.check_repositories(simulation).await?;
             self.wait_for_notifications(simulation).await?;
             self.wait_for_convergence(simulation, &all).await?;
+            self.end_exemptions_for_damage(simulation);
             self.try_revoked(simulation).await?;
         }
         Ok(())

@@ -40,8 +40,6 @@ pub struct Repository {
     pub(crate) acknowledged: Keys,
     /// Those that a client has begun to delete in the present era.
     pub(crate) deleted: Keys,
-    /// Those that a fault has damaged in the home or in the mirror.
-    pub(crate) damaged: Keys,
     /// The snapshots that were ever acknowledged, unless an operator has accepted their loss.
     pub snapshots: BTreeMap<ObjectKey, Snapshot>,
     /// Whether a command is uploading its key and its configuration.
@@ -93,7 +91,6 @@ impl Repository {
             bounds: Bounds::default(),
             acknowledged: Keys::new(),
             deleted: Keys::new(),
-            damaged: Keys::new(),
             snapshots: BTreeMap::new(),
             is_being_created: false,
             locks: BTreeMap::new(),
@@ -116,11 +113,6 @@ impl Repository {
 
     pub const fn is_rolling_back(&self) -> bool {
         self.credential.is_none()
-    }
-
-    /// Whether a file ends with the contents of an object.
-    pub(crate) fn is_intact(&self, key: &ObjectKey, file: &Bytes) -> bool {
-        self.objects.get(key).is_some_and(|object| file.ends_with(&object.contents))
     }
 
     /// The snapshots that neither a client nor a rollback can have deleted at any time.
@@ -150,7 +142,6 @@ impl Repository {
         let pack = choose(self.bounds.least().into_iter().filter(|key| key.kind == ObjectKind::Data).collect())?;
         let snapshots = self.snapshots.keys().copied().filter(|snapshot| self.objects[snapshot].packs.contains(&pack));
         self.lose(&snapshots.chain([pack]).collect());
-        self.damaged.insert(pack);
         Some(pack)
     }
 

@@ -14,6 +14,7 @@ use super::acknowledged::{Object, Repository};
 use super::bounds::{Bounds, Expected, Keys};
 use super::transport::{Call, Delivered, Failure, Patience, Transport};
 use super::{Attempt, Credential, REPOSITORIES};
+use crate::checks::copies::Key;
 use crate::checks::exemptions::Cause;
 use crate::runtime::random::{RandomStream, RandomStreams};
 use crate::workload::{OperationOutcome, Shared, Worker};
@@ -231,7 +232,8 @@ impl<'w> Backend<'w> {
         let Some(response) = self.fetch(key, &Call { range, ..Call::new(Method::GET, key) }).await? else { return Ok(false) };
         if *response.body() != expected {
             // restic authenticates what it reads, so it gets the remains of a damaged pack, and parts of an object without a check.
-            if self.excuse_if(self.model(|model| model.damaged.contains(&key)), Cause::DamagedFile) {
+            let device = self.model(|model| model.device);
+            if self.shared.backups().exemptions.excuse_damage(device, &Key::Restic(key)) {
                 return Err(OperationOutcome::Unknown(None));
             }
             self.fail(format!("a read of {key} returned other bytes than were put"));

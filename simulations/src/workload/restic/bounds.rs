@@ -61,6 +61,11 @@ impl Bounds {
         self.shown.least.latest()
     }
 
+    /// The objects that may be visible now.
+    pub fn most(&self) -> Keys {
+        self.shown.most.latest()
+    }
+
     /// For a request that has lasted for this period.
     pub(super) fn during(&self, period: RangeInclusive<Timestamp>) -> Expected {
         // A millisecond can have several changes.

@@ -11,7 +11,7 @@ use bursar_protocol::ObjectName;
 use tokio::time::{Instant, sleep};
 
 use super::archives::contents_of;
-use crate::checks::invariants::{HEADER_BYTES, object_of_file};
+use crate::checks::copies::{HEADER_BYTES, Key};
 use crate::machine::disk::Disks;
 use crate::plan::FaultKind;
 use crate::runtime::random::RandomStream;
@@ -107,9 +107,9 @@ fn intact_files(disks: &Disks, directory: &Path) -> BTreeSet<(PathBuf, ObjectNam
     let mut found = BTreeSet::new();
     for (entry, contents) in disks.durable_entries(directory).unwrap_or_default() {
         let path = directory.join(&entry);
-        match (contents, object_of_file(&entry)) {
+        match (contents, Key::of_file(&entry)) {
             (None, _) => found.extend(intact_files(disks, &path)),
-            (Some(file), Some(name)) if file.ends_with(&contents_of(&name)) => _ = found.insert((path, name)),
+            (Some(file), Some(Key::Named(name))) if file.ends_with(&contents_of(&name)) => _ = found.insert((path, name)),
             _ => {}
         }
     }

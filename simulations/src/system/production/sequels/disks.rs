@@ -16,8 +16,8 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use super::{Attempt, NO_TARGET, Operator, id_in, one_of};
+use crate::checks::copies::has_objects;
 use crate::checks::exemptions::Cause;
-use crate::checks::invariants::has_objects;
 use crate::faults::nemesis::run_fault;
 use crate::faults::points::Crash;
 use crate::machine::disk::Pulled;

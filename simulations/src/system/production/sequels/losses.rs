@@ -5,7 +5,7 @@ use bursar_net::Volumes;
 use serde_json::json;
 
 use super::{Attempt, NO_TARGET, Operator, one_of};
-use crate::checks::invariants::{StoredFile, directory_of_copy};
+use crate::checks::copies::{Key, directory_of_copy};
 use crate::plan::{Action, FaultKind, Knobs};
 use crate::workload::OperationOutcome;
 use crate::workload::restic::Trial;
@@ -16,7 +16,7 @@ impl Operator<'_> {
         let state = self.state();
         let backups = self.system.workload().backups();
         if state.level() < Level::SEVENTH
-            || backups.mirrors.exist
+            || backups.has_mirrors
             || self.simulation.plan.knobs.quota_bytes < Knobs::usual_quota_bytes()
         {
             return None;
@@ -39,15 +39,17 @@ impl Operator<'_> {
         let id = self.system.workload().backups().repositories[number].archive;
         let path = format!("archives/{}", id.0);
         let state = self.state();
-        let home = state.archives().get(id).ok_or(NO_TARGET)?.home;
+        let archive = state.archives().get(id).ok_or(NO_TARGET)?;
+        let home = archive.home;
         let pack = self.system.workload().backups().repositories[number].give_up_pack(|packs| one_of(packs, choice));
-        let pack = pack.ok_or(NO_TARGET)?;
+        let pack = Key::Restic(pack.ok_or(NO_TARGET)?);
+        self.system.workload().backups().expect_damage(archive, pack.clone(), 0);
 
         let location = self.fleet.location_of(home.server);
         let active_fault = self.simulation.fault_log.begin(&FaultKind::Kill { process: location.process.clone() });
         location.host.kill(&location.process);
         let folder = location.host.disks().volumes().open(&directory_of_copy(&state, home))?;
-        for file in folder.names("")?.iter().filter(|file| StoredFile::parse(file).is_some_and(|stored| stored.key == pack)) {
+        for file in folder.names("")?.iter().filter(|file| Key::of_file(file).as_ref() == Some(&pack)) {
             folder.remove(file)?;
         }
         location.host.revive(&location.process);

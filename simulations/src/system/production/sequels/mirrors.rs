@@ -18,10 +18,9 @@ use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::{Attempt, NO_TARGET, Operator, one_of};
+use crate::checks::copies::{DUPLICATES, Key, directory_of_copy, file_of_object, lasting_files};
 use crate::checks::exemptions::Cause;
-use crate::checks::invariants::{
-    DUPLICATES, StoredFile, directory_of_copy, file_of_object, lasting_files, object_of_file, sources,
-};
+use crate::checks::invariants::sources;
 use crate::faults::injected_faults::InjectedFaults;
 use crate::faults::nemesis::run_fault;
 use crate::faults::points::{Crash, REBUILT};
@@ -356,7 +355,8 @@ impl Operator<'_> {
 
     fn accept_loss_of_snapshots(&self, Remainder { source, files, .. }: &Remainder) {
         if let Some(number) = self.repository_of(source.id) {
-            let kept = files.keys().filter_map(|name| Some(StoredFile::parse(name)?.key)).collect();
+            let kept = files.keys().filter_map(|file| if let Key::Restic(key) = Key::of_file(file)? { Some(key) } else { None });
+            let kept = kept.collect();
             self.system.workload().backups().repositories[number].keep_only(&kept, self.simulation.now());
         }
     }
@@ -365,9 +365,9 @@ impl Operator<'_> {
         let state = self.state();
         let found = lasting_files(&state, self.fleet, state.archives().get(archive).ok_or("a promoted archive is gone")?);
         // Devices keep working, and can delete their objects as soon as the archive serves again.
-        let is_deleted = |file: &str| {
-            (self.is_pruned(archive, file) && !found.contains_key(file))
-                || object_of_file(file).is_some_and(|name| self.system.workload().backups().deletions.contains(&(archive, name)))
+        let is_deleted = |file: &str| match Key::of_file(file) {
+            Some(Key::Named(name)) => self.system.workload().backups().deletions.contains(&(archive, name)),
+            _ => self.is_pruned(archive, file) && !found.contains_key(file),
         };
         match expected.iter().find(|(name, contents)| found.get(*name) != Some(contents) && !is_deleted(name)) {
             Some((name, _)) => Err(format!("after its promotion, {archive} lacks {name}, which its mirror had").into()),
@@ -377,8 +377,8 @@ impl Operator<'_> {
 
     /// Whether a client that now uses the archive has begun to delete the object of this file.
     fn is_pruned(&self, archive: ArchiveId, file: &str) -> bool {
-        let Some(stored) = StoredFile::parse(file) else { return false };
-        self.system.workload().backups().repositories.iter().any(|it| it.archive == archive && it.deleted.contains(&stored.key))
+        let Some(Key::Restic(key)) = Key::of_file(file) else { return false };
+        self.system.workload().backups().repositories.iter().any(|it| it.archive == archive && it.deleted.contains(&key))
     }
 
     async fn until_caught_up(&self) -> Attempt {
