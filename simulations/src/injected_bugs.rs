@@ -97,6 +97,15 @@ pub const INJECTED_BUGS: &[InjectedBug] = &[
     bug("false-disk-alert", "an alert has a cause"),
     bug("archive-restic-offline-home-hidden", "a device that cannot back up is shown so"),
     bug("sequel-damage-hidden", "a device whose last backup does not restore is shown so"),
+    bug("api-reads-local-state", "a read sees every acknowledged change"),
+    bug("token-logged", "no log has a secret"),
+    bug("maintenance-never-ends", "a maintenance ends on time"),
+    bug("site-status-counts-all-voters", "the status claims no more fault tolerance than the cluster has"),
+    bug("emergency-clone-accepted", "a copy of a server's data directory is refused"),
+    bug("certificate-not-renewed", "a server gets a certificate from the current CA"),
+    bug("archive-leftover-kept", "only the home remains after a move"),
+    bug("mirror-misses-deletions", "a mirror gets the deletions of its source"),
+    bug("archive-restic-deletion-not-synced", "an acknowledged deletion is durable"),
 ];
 
 const fn bug(name: &'static str, breaks: &'static str) -> InjectedBug {

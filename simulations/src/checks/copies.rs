@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use bursar_domain::archive::{Archive, Damage, Location};
 use bursar_domain::store_point::StorePoint;
@@ -72,36 +73,63 @@ pub(crate) struct StoredObject {
     pub file: Option<Bytes>,
 }
 
-/// `None` if the directory is not durable.
-pub(crate) fn objects_at(state: &State, fleet: &Fleet, copy: Location) -> Option<Vec<StoredObject>> {
-    objects_in(fleet, copy.server, &directory_of_copy(state, copy))
+/// The objects of one copy.
+pub(crate) type Objects = Arc<[StoredObject]>;
+
+/// The entries of a directory, each file with its contents.
+type Files = BTreeMap<String, Option<Bytes>>;
+
+/// The last reading of each copy. Most checks find the same files, and parsing them would take a fifth of a run.
+#[derive(Default)]
+pub(crate) struct Readings(Mutex<BTreeMap<PathBuf, Reading>>);
+
+struct Reading {
+    files: Files,
+    duplicate: Option<Bytes>,
+    objects: Objects,
+}
+
+/// Empty if the directory is not durable.
+pub(crate) fn objects_at(state: &State, fleet: &Fleet, copy: Location) -> Objects {
+    objects_in(fleet, copy.server, directory_of_copy(state, copy))
 }
 
 /// Those of all directories on the store points, whatever the ledger knows about them.
-pub(crate) fn objects_on<'s>(fleet: &Fleet, store_points: impl Iterator<Item = &'s StorePoint>) -> Vec<StoredObject> {
-    let mut objects = Vec::new();
+pub(crate) fn objects_on<'s>(fleet: &Fleet, store_points: impl Iterator<Item = &'s StorePoint>) -> Vec<Objects> {
+    let mut copies = Vec::new();
     for store_point in store_points {
         let directory = directory_of(store_point);
         for copy in fleet.disks_of(store_point.server).durable_entries(&directory).unwrap_or_default().into_keys() {
-            objects.extend(objects_in(fleet, store_point.server, &directory.join(copy)).unwrap_or_default());
+            copies.push(objects_in(fleet, store_point.server, directory.join(copy)));
         }
     }
-    objects
+    copies
 }
 
 /// The files in the home of an archive by their names, without locks and the trash.
 pub(crate) fn lasting_files(state: &State, fleet: &Fleet, archive: &Archive) -> BTreeMap<String, Bytes> {
-    let objects = objects_at(state, fleet, archive.home).into_iter().flatten();
-    let lasting = objects.filter(|object| object.is_visible && !object.key.is_kind(ObjectKind::Locks));
-    lasting.filter_map(|object| Some((object.name, object.file?))).collect()
+    let objects = objects_at(state, fleet, archive.home);
+    let lasting = objects.iter().filter(|object| object.is_visible && !object.key.is_kind(ObjectKind::Locks));
+    lasting.filter_map(|object| Some((object.name.clone(), object.file.clone()?))).collect()
 }
 
-fn objects_in(fleet: &Fleet, server: ServerId, directory: &Path) -> Option<Vec<StoredObject>> {
+fn objects_in(fleet: &Fleet, server: ServerId, directory: PathBuf) -> Objects {
     let disks = fleet.disks_of(server);
-    let files = disks.durable_entries(directory)?;
-    let duplicates = disks.durable_entries(&fleet.location_of(server).root().join(DUPLICATES)).unwrap_or_default();
-    let duplicate = duplicates.get(directory.file_name()?.to_str()?);
-    let journals = [duplicate, files.get("journal")].into_iter().flatten().flatten().filter_map(Records::of_journal);
+    let Some(files) = disks.durable_entries(&directory) else { return Objects::default() };
+    let mut duplicates = disks.durable_entries(&fleet.location_of(server).root().join(DUPLICATES)).unwrap_or_default();
+    let duplicate = directory.file_name().and_then(|name| duplicates.remove(name.to_str()?)?);
+    let mut readings = fleet.readings.0.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(last) = readings.get(&directory).filter(|last| last.duplicate == duplicate && last.files == files) {
+        return Arc::clone(&last.objects);
+    }
+    let objects = parse(&files, duplicate.as_ref());
+    readings.insert(directory, Reading { files, duplicate, objects: Arc::clone(&objects) });
+    objects
+}
+
+fn parse(files: &Files, duplicate: Option<&Bytes>) -> Objects {
+    let journals =
+        [duplicate, files.get("journal").and_then(Option::as_ref)].into_iter().flatten().filter_map(Records::of_journal);
     let journal = journals.max_by_key(|journal| journal.version);
     let has_journal = journal.is_some();
     let inventory = files.get("inventory").and_then(Option::as_deref);
@@ -114,7 +142,7 @@ fn objects_in(fleet: &Fleet, server: ServerId, directory: &Path) -> Option<Vec<S
         let name = format!("{OBJECT_PREFIX}{name}");
         Some(StoredObject { key, is_visible, file: files.get(&name).cloned().flatten(), name })
     };
-    Some(records.is_visible.into_iter().filter_map(object).collect())
+    records.is_visible.into_iter().filter_map(object).collect()
 }
 
 fn has_time_of_deletion(name: &str) -> bool {

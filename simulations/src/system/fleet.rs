@@ -39,6 +39,7 @@ use futures_util::future::try_join_all;
 use tokio::sync::Mutex as AsyncMutex;
 use tokio::time::{Instant, sleep};
 
+use crate::checks::copies::Readings;
 use crate::checks::secrets::Secrets;
 use crate::machine::clock::HostClock;
 use crate::machine::disk::Disks;
@@ -110,6 +111,7 @@ pub struct Fleet {
     pub secrets: Secrets,
     /// The mail server and the webhook.
     pub receivers: Receivers,
+    pub(crate) readings: Readings,
     internet: Internet,
     random: RandomStreams,
     /// The clock of the API clients.
@@ -251,6 +253,7 @@ impl Fleet {
             storage_servers,
             secrets,
             receivers,
+            readings: Readings::default(),
             internet,
             random,
             clock,

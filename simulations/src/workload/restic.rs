@@ -22,7 +22,6 @@ use crate::runtime::random::RandomStreams;
 use backend::{Backend, Request};
 
 pub use acknowledged::{Repository, Snapshot};
-pub(crate) use bounds::Keys;
 pub(crate) use credential::Credential;
 pub(crate) use operator::{TRASH_SECONDS, device_name};
 

@@ -7,14 +7,13 @@
 //! - `moves-finish`: without faults, each move ends, damaged homes are repaired, and only the homes remain on the disks.
 
 use std::cell::LazyCell;
-use std::collections::BTreeSet;
 
 use bursar_domain::archive::{Archive, CopyId, Status};
 use bursar_domain::{Cursor, DestinationId, State};
 use bursar_protocol::ObjectKind;
 
 use super::{InvariantViolation, broken};
-use crate::checks::copies::{Key, OBJECT_PREFIX, StoredObject, directory_of, directory_of_copy, objects_at, objects_on};
+use crate::checks::copies::{Key, OBJECT_PREFIX, Objects, StoredObject, directory_of, directory_of_copy, objects_at, objects_on};
 use crate::checks::exemptions::Cause;
 use crate::checks::expected::Expected;
 use crate::system::fleet::Fleet;
@@ -24,13 +23,17 @@ const FINISH: &str = "moves-finish";
 
 /// An archive that is no mirror. A device has two of them from a promotion in place until the failback, and either may have a change.
 struct Home {
-    visible: Vec<StoredObject>,
+    objects: Objects,
     is_damage_reported: bool,
 }
 
 impl Home {
+    fn visible(&self) -> impl Iterator<Item = &StoredObject> {
+        self.objects.iter().filter(|object| object.is_visible)
+    }
+
     fn has_file(&self, key: &Key) -> bool {
-        self.visible.iter().any(|object| object.key == *key && object.file.is_some())
+        self.visible().any(|object| object.key == *key && object.file.is_some())
     }
 }
 
@@ -57,8 +60,11 @@ fn check_homes(state: &State, fleet: &Fleet, backups: &Backups, expected: &Expec
     let exemptions = &backups.exemptions;
     let device = expected.device;
     let homes = homes(state, fleet, backups, expected)?;
-    let present = expected.intact(homes.iter().flat_map(|home| &home.visible));
-    let on_any_disk = LazyCell::new(|| expected.intact(&objects_on(fleet, state.store_points().iter().map(|row| &**row))));
+    let present = expected.intact(homes.iter().flat_map(Home::visible));
+    let on_any_disk = LazyCell::new(|| {
+        let copies = objects_on(fleet, state.store_points().iter().map(|row| &**row));
+        expected.intact(copies.iter().flat_map(|objects| objects.iter()))
+    });
     let is_excused = |key: &Key| {
         // A drain leaves out what its source cannot read, and must report that. `no-false-damage` asks for the fault.
         let is_left_out = homes.iter().any(|home| home.is_damage_reported && !home.has_file(key));
@@ -86,19 +92,14 @@ fn check_homes(state: &State, fleet: &Fleet, backups: &Backups, expected: &Expec
 fn homes(state: &State, fleet: &Fleet, backups: &Backups, expected: &Expected<'_>) -> Result<Vec<Home>, String> {
     let mut homes = Vec::new();
     for archive in backups.archives(state).filter(|archive| archive.device == expected.device) {
-        match objects_at(state, fleet, archive.home) {
-            Some(mut visible) if !archive.is_mirror() => {
-                visible.retain(|object| object.is_visible);
-                homes.push(Home { visible, is_damage_reported: archive.damage.is_some() });
+        let objects = objects_at(state, fleet, archive.home);
+        let directory = directory_of_copy(state, archive.home);
+        if objects.is_empty() && fleet.disks_of(archive.home.server).durable_entries(&directory).is_none() {
+            if !backups.exemptions.excuse_any_copy(archive.device) {
+                return Err(format!("{} has no durable directory {}", archive.id, directory.display()));
             }
-            None if !backups.exemptions.excuse_any_copy(archive.device) => {
-                return Err(format!(
-                    "{} has no durable directory {}",
-                    archive.id,
-                    directory_of_copy(state, archive.home).display()
-                ));
-            }
-            _ => {}
+        } else if !archive.is_mirror() {
+            homes.push(Home { objects, is_damage_reported: archive.damage.is_some() });
         }
     }
     Ok(homes)
@@ -110,7 +111,7 @@ pub(super) fn check_final(state: &State, fleet: &Fleet, backups: &Backups) -> Re
     }
     for expected in backups.expected(state) {
         let homes = homes(state, fleet, backups, &expected).map_err(|detail| broken(FINISH, detail))?;
-        let present: BTreeSet<_> = expected.intact(homes.iter().flat_map(|home| &home.visible));
+        let present = expected.intact(homes.iter().flat_map(Home::visible));
         if let Some(key) = expected.required.difference(&present).next() {
             return Err(broken(FINISH, format!("{key} of {} is not intact in its home", expected.device)));
         }

@@ -29,10 +29,10 @@ impl MirroredObjects {
     /// The ledger can lag behind a move of a mirror, or have lost it. So any copy in the destination counts.
     pub(super) fn check_new(&mut self, state: &State, fleet: &Fleet, backups: &Backups) -> Result<(), InvariantViolation> {
         let is_offsite = |server| state.servers().get(server).is_some_and(|row| row.destination == DestinationId(OFFSITE));
-        let mut visible = objects_on(fleet, state.store_points().iter().map(|row| &**row).filter(|row| is_offsite(row.server)));
-        visible.retain(|object| object.is_visible);
+        let copies = objects_on(fleet, state.store_points().iter().map(|row| &**row).filter(|row| is_offsite(row.server)));
         for expected in backups.expected(state) {
-            let present = expected.intact(visible.iter().filter(|object| expected.lasting.contains(&object.key)));
+            let visible = copies.iter().flat_map(|objects| objects.iter()).filter(|object| object.is_visible);
+            let present = expected.intact(visible.filter(|object| expected.lasting.contains(&object.key)));
             for key in expected.lasting.difference(&present) {
                 if self.reached.remove(key)
                     && !backups.exemptions.excuse_damage(expected.device, key)
@@ -53,7 +53,7 @@ pub(super) fn check_validity(state: &State, fleet: &Fleet, backups: &Backups) ->
         let Some(source) = state.archives().get(repository.archive) else { continue };
         for row in mirror::all_of(state, source) {
             let expected = Expected::of_repository(repository);
-            let objects = objects_at(state, fleet, row.home).unwrap_or_default();
+            let objects = objects_at(state, fleet, row.home);
             let present = expected.intact(objects.iter().filter(|object| object.is_visible));
             // That is damage, which the copy reports and has repaired.
             let is_recorded_as_lost = |key: &Key| {

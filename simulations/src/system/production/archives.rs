@@ -95,9 +95,9 @@ impl Production {
             let archive = state.archives().get(row.archive)?;
             if matches!(row.cleanup, Some(Cleanup::Scheduled { .. })) && archive.repository.is_none() {
                 let required = Expected::of(&backups, archive.device, state.revision()).required;
-                let leftover = objects_at(&state, fleet, row.route.from)?.into_iter();
-                let repairable = leftover.filter(|object| object.file.is_some() && required.contains(&object.key));
-                candidates.extend(repairable.map(|object| (&**archive, object.name)));
+                let leftover = objects_at(&state, fleet, row.route.from);
+                let repairable = leftover.iter().filter(|object| object.file.is_some() && required.contains(&object.key));
+                candidates.extend(repairable.map(|object| (&**archive, object.name.clone())));
             }
         }
         drop(backups);
@@ -138,8 +138,8 @@ impl Production {
         let mut unchecked = BTreeSet::new();
         for archive in backups.archives(&state) {
             let required = Expected::of(&backups, archive.device, state.revision()).required;
-            let keys = objects_at(&state, self.fleet(), archive.home).into_iter().flatten().map(|object| object.key);
-            unchecked.extend(keys.filter(|key| !required.contains(key)));
+            let objects = objects_at(&state, self.fleet(), archive.home);
+            unchecked.extend(objects.iter().map(|object| object.key.clone()).filter(|key| !required.contains(key)));
         }
         backups.exemptions.end_damage(|_, key| !unchecked.contains(key));
     }

@@ -45,9 +45,8 @@ impl Production {
 fn holds_unrepairable_trash(state: &State, fleet: &Fleet, source: &Archive) -> bool {
     let is_unrepairable = |damaged: &Archive, other: &Archive| {
         let Some(key) = damaged.damage.as_ref().and_then(Key::of_damage) else { return false };
-        let with_key =
-            |copy: &Archive| objects_at(state, fleet, copy.home).into_iter().flatten().filter(|object| object.key == key);
-        with_key(damaged).any(|object| !object.is_visible) && with_key(other).all(|object| object.file.is_none())
+        let is_in_trash = objects_at(state, fleet, damaged.home).iter().any(|object| object.key == key && !object.is_visible);
+        is_in_trash && !objects_at(state, fleet, other.home).iter().any(|object| object.key == key && object.file.is_some())
     };
     source.repository.as_ref().is_some_and(|repository| repository.trash.is_held)
         && mirror::partner(state, source).is_some_and(|mirror| is_unrepairable(mirror, source) || is_unrepairable(source, mirror))
