@@ -76,6 +76,10 @@ impl Exemptions {
         self.granted.insert(Exemption { device, cause });
     }
 
+    pub fn covers_an_archive(&self) -> bool {
+        !self.granted.is_empty()
+    }
+
     pub fn grant_damage(&mut self, device: DeviceId, key: Key, bytes: u64) {
         self.damaged.insert((device, key), bytes);
     }

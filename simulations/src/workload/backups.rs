@@ -161,7 +161,7 @@ impl Worker {
 
     pub(super) async fn put_with_old_ticket(&mut self, bytes: u32) -> Result<(), OperationOutcome> {
         let ticket = self.device()?.old_ticket.clone().ok_or(OperationOutcome::Skipped)?;
-        self.put_with(&ticket, bytes).await.map_err(|error| outcome_of(&error))
+        self.put_with(&ticket, bytes).await.map_err(|error| self.judge_failure(&error))
     }
 
     pub(super) async fn get_object(&mut self, number: u32) -> Result<(), OperationOutcome> {
@@ -175,12 +175,11 @@ impl Worker {
             self.shared.backups().wrong_read.get_or_insert(detail);
         }
         let device = self.device()?.id;
-        let mut backups = self.shared.backups();
         let is_absent = got.as_ref().is_err_and(|error| error.code() == Some(ArchiveRefusalCode::ObjectNotFound));
-        if is_absent && !backups.exemptions.excuse_home(device) {
-            backups.wrong_read.get_or_insert(format!("{name} in {archive} was acknowledged, but is not found"));
+        if is_absent && !self.shared.backups().exemptions.excuse_home(device) {
+            self.shared.backups().wrong_read.get_or_insert(format!("{name} in {archive} was acknowledged, but is not found"));
         }
-        got.map(drop).map_err(|error| outcome_of(&error))
+        got.map(drop).map_err(|error| self.judge_failure(&error))
     }
 
     pub(super) async fn delete_object(&mut self, number: u32) -> Result<(), OperationOutcome> {
@@ -226,7 +225,7 @@ impl Worker {
     /// Has the home read the objects of a damaged archive again, which it could not read while its disk failed.
     pub(crate) async fn verify_archive(&self, archive: ArchiveId) -> Result<(), OperationOutcome> {
         let ticket = self.ticket_for(archive, TicketAccess::Verify).await?;
-        let listing = async { self.connect(&ticket).await?.list().await }.await.map_err(|error| outcome_of(&error))?;
+        let listing = async { self.connect(&ticket).await?.list().await }.await.map_err(|error| self.judge_failure(&error))?;
         for name in listing.objects.into_iter().map(|object| object.name).chain(listing.unreadable) {
             let _damaged_until_its_repair = async { self.connect(&ticket).await?.verify(&name).await }.await;
         }
@@ -236,7 +235,7 @@ impl Worker {
     /// The remedy for a deletion that no disk had room to record.
     pub(crate) async fn delete_again(&self, archive: ArchiveId, name: &ObjectName) -> Result<(), OperationOutcome> {
         let ticket = self.ticket_for(archive, TicketAccess::Backup).await?;
-        async { self.connect(&ticket).await?.delete(name).await }.await.map_err(|error| outcome_of(&error))
+        async { self.connect(&ticket).await?.delete(name).await }.await.map_err(|error| self.judge_failure(&error))
     }
 
     async fn put_with(&mut self, ticket: &Ticket, bytes: u32) -> Result<(), ArchiveError> {
@@ -305,7 +304,20 @@ impl Worker {
         if let Some(device) = &mut self.device {
             (device.ticket, device.old_ticket) = (None, Some(ticket));
         }
-        outcome_of(error)
+        self.judge_failure(error)
+    }
+
+    /// A fault can explain that a server is busy, offline or full, or no longer the home. None makes a correct request wrong.
+    fn judge_failure(&self, error: &ArchiveError) -> OperationOutcome {
+        use ArchiveRefusalCode::{
+            HashMismatch, InvalidName, InvalidRange, InvalidRequest, ObjectExists, ObjectTooLarge, TooManyObjects,
+        };
+        let Some(code) = error.code() else { return OperationOutcome::Unknown(None) };
+        if [HashMismatch, InvalidName, InvalidRange, InvalidRequest, ObjectExists, ObjectTooLarge, TooManyObjects].contains(&code)
+        {
+            self.shared.report("archives-intact", format_args!("nothing explains the refusal: {error}"));
+        }
+        OperationOutcome::Refused(code.name().to_owned())
     }
 
     fn object_index(&mut self, number: u32) -> Result<usize, OperationOutcome> {
@@ -316,8 +328,4 @@ impl Worker {
     fn device(&mut self) -> Result<&mut Device, OperationOutcome> {
         self.device.as_mut().ok_or(OperationOutcome::Skipped)
     }
-}
-
-fn outcome_of(error: &ArchiveError) -> OperationOutcome {
-    error.code().map_or(OperationOutcome::Unknown(None), |code| OperationOutcome::Refused(code.name().to_owned()))
 }

@@ -1,12 +1,10 @@
 //! `alerts-explained`: an alert is raised only if the plan has its cause, and ends after the faults unless it needs a person.
-//!
-//! `no-false-alarm` and `no-false-damage` check the reports behind the alerts about servers, store points and damage.
 
 use bursar_domain::alert::{self, Kind};
 use bursar_domain::{Event, State};
 
 use super::{InvariantViolation, Journals, broken};
-use crate::plan::{FaultKind, Plan, Sequel};
+use crate::plan::{Action, FaultKind, Plan, Sequel};
 
 const NAME: &str = "alerts-explained";
 
@@ -41,7 +39,11 @@ fn has_cause(kind: Kind, plan: &Plan) -> bool {
     let has_fault =
         |explains: fn(&FaultKind) -> bool| plan.faults.iter().map(|fault| &fault.kind).chain(&plan.left_broken).any(explains);
     let has_sequel = |explains: fn(&Sequel) -> bool| plan.sequels.iter().any(explains);
+    let has_action = |action: Action| plan.operations.iter().any(|operation| operation.action == action);
     let has_emergency = !plan.emergencies.is_empty();
+    let skips_time = !plan.time_steps.is_empty()
+        || has_fault(|fault| matches!(fault, FaultKind::ClockJump { .. }))
+        || has_sequel(|sequel| matches!(sequel, Sequel::DaysPass { .. } | Sequel::Attack { .. }));
     match kind {
         Kind::CorruptionFound => has_fault(|fault| {
             matches!(
@@ -60,7 +62,40 @@ fn has_cause(kind: Kind, plan: &Plan) -> bool {
         Kind::SnapshotsVanished => has_sequel(|sequel| matches!(sequel, Sequel::OlderDisk { .. })),
         Kind::FailbackNeeded => plan.sequels.contains(&Sequel::LostSite),
         Kind::SetupSecretIssued => has_sequel(|sequel| matches!(sequel, Sequel::NewSetupSecret { .. })),
-        _ => true,
+        Kind::IdentityProviderFailing => has_sequel(|sequel| matches!(sequel, Sequel::SingleSignOn { .. })),
+        Kind::VersionConflict
+        | Kind::MixedVersions
+        | Kind::UpgradeFailed
+        | Kind::UpgradeInstalled
+        | Kind::UpgradeStalled
+        | Kind::DeviceUpgradePaused => {
+            has_action(Action::AddRelease) || has_sequel(|sequel| matches!(sequel, Sequel::NewPackage { .. }))
+        }
+        Kind::BackupOverdue | Kind::BackupUnverified => plan.has_backups() || skips_time,
+        Kind::CertificateExpiring | Kind::CaExpiring => skips_time,
+        Kind::OwnCertificateExpiring => has_sequel(|sequel| matches!(sequel, Sequel::OwnCertificate { .. })),
+        Kind::ClockSkew => {
+            let has_wrong_clock = plan.topology.hosts.iter().any(|host| host.clock_offset_ms != 0 || host.clock_drift_ppm != 0);
+            has_wrong_clock || skips_time || has_fault(|fault| matches!(fault, FaultKind::ClockDrift { .. }))
+        }
+        Kind::StorePointUnwritable => {
+            plan.has_archives() || has_emergency || has_fault(|fault| matches!(fault, FaultKind::FullDisk { .. }))
+        }
+        Kind::ScrubOverdue => plan.has_archives() || has_emergency,
+        Kind::MirrorBehind => plan.has_mirrors(),
+        Kind::DeviceBackupOverdue => plan.has_repositories() && skips_time,
+        Kind::ArchiveQuota | Kind::MassDeletion | Kind::DevicesLockedOut => plan.has_repositories(),
+        Kind::EarlyDeletion | Kind::TrashUnlocking => plan.has_repositories() || has_action(Action::DoChore),
+        // `no-false-alarm` and `no-false-damage` check the reports behind these.
+        Kind::StorePointOffline
+        | Kind::ServerOffline
+        | Kind::DestinationOffline
+        | Kind::ProjectionMismatch
+        | Kind::ArchiveDamaged => true,
+        // Almost every fault can cause these.
+        Kind::AuthorityNodeDown | Kind::AuthorityNodeStalled | Kind::NoFailureTolerance | Kind::FrequentElections => {
+            plan.fault_count() > 0 || has_emergency || !plan.sequels.is_empty() || has_action(Action::AddRelease)
+        }
     }
 }
 

@@ -24,6 +24,8 @@ use crate::workload::OperationOutcome;
 pub(super) const FINISHED_WITHIN: Duration = Duration::from_secs(900);
 /// The time that an operator gives the fleet to repair damage by itself.
 const VERIFIED_AFTER: Duration = Duration::from_secs(30);
+/// A server reports damage after up to five seconds, also if it has repaired that meanwhile.
+const REPORTED_WITHIN: Duration = Duration::from_secs(7);
 
 impl Production {
     /// Sets quotas and short periods, and enrolls the devices.
@@ -153,6 +155,7 @@ impl Production {
         }
         let deadline = Instant::now() + FINISHED_WITHIN;
         let mut verified_at = Instant::now();
+        let mut awaits_reports = self.workload().backups().exemptions.covers_an_archive();
         loop {
             if verified_at.elapsed() >= VERIFIED_AFTER {
                 self.checking(simulation, self.apply_remedies_for_damage(simulation)).await?;
@@ -164,6 +167,10 @@ impl Production {
                 self.invariants().check_moves(self.fleet(), &backups, &InjectedFaults::of(simulation))
             };
             let Err(broken) = found else {
+                if std::mem::take(&mut awaits_reports) {
+                    self.check_during(simulation, REPORTED_WITHIN).await?;
+                    continue;
+                }
                 let mut backups = self.workload().backups();
                 self.invariants().check_quotas(self.fleet(), &backups)?;
                 backups.end_exemptions(simulation.now());
