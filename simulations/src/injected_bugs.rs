@@ -104,7 +104,7 @@ pub const INJECTED_BUGS: &[InjectedBug] = &[
     bug("emergency-clone-accepted", "a copy of a server's data directory is refused"),
     bug("certificate-not-renewed", "a server gets a certificate from the current CA"),
     bug("archive-leftover-kept", "only the home remains after a move"),
-    bug("mirror-misses-deletions", "a mirror gets the deletions of its source"),
+    bug("mirror-never-copied", "a mirror catches up with its source"),
     bug("archive-restic-deletion-not-synced", "an acknowledged deletion is durable"),
 ];
 

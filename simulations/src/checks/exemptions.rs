@@ -9,6 +9,7 @@ use bursar_domain::DeviceId;
 use serde::Deserialize;
 
 use super::copies::Key;
+use crate::plan::Side;
 
 /// The fault that explains an exemption.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
@@ -62,11 +63,17 @@ pub(crate) struct Exemption {
     pub cause: Cause,
 }
 
+/// The file of an object, which a fault has damaged in one copy.
+#[derive(Debug)]
+pub(crate) struct DamagedFile {
+    pub side: Side,
+    pub bytes: u64,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Exemptions {
     granted: BTreeSet<Exemption>,
-    /// The objects that a fault has damaged in one copy, each with the size of its file.
-    damaged: BTreeMap<(DeviceId, Key), u64>,
+    damaged: BTreeMap<(DeviceId, Key), DamagedFile>,
     /// Those that were used, each with whether the trace has it.
     used: Mutex<BTreeMap<Exemption, bool>>,
 }
@@ -80,12 +87,12 @@ impl Exemptions {
         !self.granted.is_empty()
     }
 
-    pub fn grant_damage(&mut self, device: DeviceId, key: Key, bytes: u64) {
-        self.damaged.insert((device, key), bytes);
+    pub fn grant_damage(&mut self, device: DeviceId, key: Key, file: DamagedFile) {
+        self.damaged.insert((device, key), file);
     }
 
-    pub fn end_damage(&mut self, is_repaired: impl Fn(DeviceId, &Key) -> bool) {
-        self.damaged.retain(|(device, key), _| !is_repaired(*device, key));
+    pub fn end_damage_except(&mut self, kept: &BTreeSet<Key>) {
+        self.damaged.retain(|(_, key), _| kept.contains(key));
     }
 
     pub fn is_damaged(&self, device: DeviceId, key: &Key) -> bool {
@@ -97,9 +104,15 @@ impl Exemptions {
     }
 
     pub fn damaged_bytes(&self) -> u64 {
-        self.damaged.values().sum()
+        self.damaged.values().map(|file| file.bytes).sum()
     }
 
+    pub fn excuse_damage_in(&self, side: Side, device: DeviceId, key: &Key) -> bool {
+        let is_damaged = self.damaged.get(&(device, key.clone())).is_some_and(|file| file.side == side);
+        self.excuse_if(is_damaged, device, Cause::DamagedFile)
+    }
+
+    /// For what damage in either copy explains.
     pub fn excuse_damage(&self, device: DeviceId, key: &Key) -> bool {
         self.excuse_if(self.is_damaged(device, key), device, Cause::DamagedFile)
     }
@@ -136,10 +149,6 @@ impl Exemptions {
             self.used().entry(Exemption { device, cause }).or_default();
         }
         applies
-    }
-
-    pub fn was_used(&self, device: DeviceId, cause: Cause) -> bool {
-        self.used().contains_key(&Exemption { device, cause })
     }
 
     /// Those that were used for the first time since the last call.
@@ -180,16 +189,17 @@ mod tests {
     }
 
     #[test]
-    fn damage_excuses_one_object_until_its_repair() {
+    fn damage_excuses_one_object_in_one_copy_until_it_ends() {
         let [damaged, other] = ["damaged", "other"].map(|name| Key::parse(name).unwrap());
         let mut exemptions = Exemptions::default();
-        exemptions.grant_damage(DEVICE, damaged.clone(), 100);
+        exemptions.grant_damage(DEVICE, damaged.clone(), DamagedFile { side: Side::Mirror, bytes: 100 });
 
         assert!(!exemptions.excuse_damage(DEVICE, &other) && !exemptions.excuse_home(DEVICE));
-        exemptions.end_damage(|_, key| *key == other);
-        assert!(exemptions.excuse_damage(DEVICE, &damaged));
+        assert!(!exemptions.excuse_damage_in(Side::Source, DEVICE, &damaged));
+        exemptions.end_damage_except(&BTreeSet::from([damaged.clone()]));
+        assert!(exemptions.excuse_damage_in(Side::Mirror, DEVICE, &damaged));
 
-        exemptions.end_damage(|_, key| *key == damaged);
+        exemptions.end_damage_except(&BTreeSet::from([other]));
         assert!(!exemptions.excuse_damage(DEVICE, &damaged));
     }
 }

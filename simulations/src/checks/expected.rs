@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bursar_domain::{DeviceId, Revision};
-use bursar_protocol::{ObjectKind, ObjectName};
+use bursar_protocol::{ObjectKey, ObjectKind, ObjectName};
 
 use super::copies::{Key, StoredObject};
 use crate::workload::restic::Repository;
@@ -16,43 +16,46 @@ pub(crate) struct Expected<'b> {
     /// Those that it must not show.
     pub deleted: BTreeSet<Key>,
     /// Those that neither a client nor a rollback can have deleted at any time.
-    pub lasting: BTreeSet<Key>,
+    pub never_deleted: BTreeSet<Key>,
     pub repository: Option<&'b Repository>,
     named: BTreeMap<&'b ObjectName, &'b Acknowledged>,
 }
 
 impl<'b> Expected<'b> {
-    /// A node can issue a ticket and stop before the checks have its records. So changes with tickets after `revision` are left out.
-    pub fn of(backups: &'b Backups, device: DeviceId, revision: Revision) -> Self {
+    pub fn of(backups: &'b Backups, device: DeviceId) -> Self {
         if let Some(repository) = backups.repositories.iter().find(|repository| repository.device == device) {
             return Self::of_repository(repository);
         }
-        let known = backups.objects.iter().filter(|((_, name), last)| backups.owners[name] == device && last.since <= revision);
+        let known = backups.objects.iter().filter(|((_, name), _)| backups.owners[name] == device);
         let named = BTreeMap::from_iter(known.map(|((_, name), last)| (name, last)));
         let keys = |is_stored: bool| {
             let matching = named.iter().filter(|(_, last)| last.stored.is_some() == is_stored);
             BTreeSet::from_iter(matching.map(|(name, _)| Key::Named((*name).clone())))
         };
-        Self { device, required: keys(true), deleted: keys(false), lasting: keys(true), repository: None, named }
+        Self { device, required: keys(true), deleted: keys(false), never_deleted: keys(true), repository: None, named }
     }
 
     pub fn of_repository(repository: &'b Repository) -> Self {
         let most = repository.bounds.most();
         let deleted = repository.objects.keys().copied().filter(|key| !most.contains(key));
+        let without_lock = |key: ObjectKey| (key.kind != ObjectKind::Locks).then_some(Key::Restic(key));
         Self {
             device: repository.device,
-            required: repository
-                .bounds
-                .least()
-                .into_iter()
-                .filter(|key| key.kind != ObjectKind::Locks)
-                .map(Key::Restic)
-                .collect(),
-            deleted: deleted.filter(|key| key.kind != ObjectKind::Locks).map(Key::Restic).collect(),
-            lasting: repository.lasting_snapshots().map(Key::Restic).collect(),
+            required: repository.bounds.least().into_iter().filter_map(without_lock).collect(),
+            deleted: deleted.filter_map(without_lock).collect(),
+            never_deleted: repository.lasting_snapshots().map(Key::Restic).collect(),
             repository: Some(repository),
             named: BTreeMap::new(),
         }
+    }
+
+    /// A node can issue a ticket and stop before the checks have its records. This leaves out the changes with later tickets.
+    pub fn known_at(mut self, revision: Revision) -> Self {
+        for (name, _) in self.named.iter().filter(|(_, last)| last.since > revision) {
+            self.required.remove(&Key::Named((*name).clone()));
+            self.deleted.remove(&Key::Named((*name).clone()));
+        }
+        self
     }
 
     /// Those of its objects whose file has what was put.
@@ -117,13 +120,13 @@ mod tests {
         let key = Key::Named(name);
         let file = |hash: Hash, contents: &[u8]| [b"header", &hash.0[..], contents].concat();
 
-        let expected = Expected::of(&backups, DeviceId(1), Revision(5));
+        let expected = Expected::of(&backups, DeviceId(1)).known_at(Revision(5));
 
         assert_eq!(expected.required, BTreeSet::from([key.clone()]));
         assert!(expected.has_contents(&key, &file(hash, b"contents")));
         assert!(!expected.has_contents(&key, &file(hash, b"cont")));
         assert!(!expected.has_contents(&key, &file(Hash::ZERO, b"contents")));
-        assert!(Expected::of(&backups, DeviceId(1), Revision(4)).required.is_empty(), "its ticket is newer");
-        assert!(Expected::of(&backups, DeviceId(2), Revision(5)).required.is_empty(), "another device has put it");
+        assert!(Expected::of(&backups, DeviceId(1)).known_at(Revision(4)).required.is_empty(), "its ticket is newer");
+        assert!(Expected::of(&backups, DeviceId(2)).required.is_empty(), "another device has put it");
     }
 }

@@ -43,7 +43,7 @@ mod votes;
 use std::collections::BTreeSet;
 use std::fmt;
 
-use bursar_domain::Revision;
+use bursar_domain::{DeviceId, Revision};
 
 use crate::plan::Plan;
 use crate::simulation::Simulation;
@@ -193,10 +193,10 @@ impl Invariants {
             archives::check_responses(backups)?;
             // A pass soon ends what is wrong in a mirror.
             mirrors::check_validity(self.journals.state(), fleet, backups)?;
-            if self.checks.is_multiple_of(DISKS_EVERY) {
-                self.check_disks(fleet, backups)?;
-            }
             self.damage_reports.check_new(self.journals.state(), fleet, backups, fault_context)?;
+            if self.checks.is_multiple_of(DISKS_EVERY) {
+                self.check_disks(fleet, backups, fault_context)?;
+            }
             self.cleanups.check_new(self.journals.state(), fleet)?;
         }
         let ca = self.journals.state().cluster().map(|cluster| cluster.certificates.ca());
@@ -208,19 +208,24 @@ impl Invariants {
 
     /// A leader can stop before its newest records are compared. A server may have carried them out, so the disks are then judged
     /// at the next check that has those records.
-    fn check_disks(&mut self, fleet: &Fleet, backups: &Backups) -> Result<(), InvariantViolation> {
+    fn check_disks(&mut self, fleet: &Fleet, backups: &Backups, faults: &dyn FaultContext) -> Result<(), InvariantViolation> {
         let state = self.journals.state();
         let is_ahead = |server| {
             let position = fleet.stored_projection(server).ok().flatten().map(|saved| saved.position);
             position.is_some_and(|position| position.epoch == state.epoch() && position.revision > state.revision())
         };
-        if fleet.leader().is_none() && fleet.planned_servers(state).any(|server| is_ahead(server.id)) {
+        // It decodes the projection of each server, so it is asked only if there is a reason.
+        let is_journal_behind = || fleet.planned_servers(state).any(|server| is_ahead(server.id));
+        if fleet.leader().is_none() && is_journal_behind() {
             return Ok(());
         }
         if backups.has_mirrors {
             self.mirrored_objects.check_new(state, fleet, backups)?;
         }
-        archives::check_new(state, fleet, backups)?;
+        let checked = archives::check_new(state, fleet, backups, |device| self.damage_reports.has_failed_disk(device, faults));
+        if checked.is_err() && !is_journal_behind() {
+            return checked;
+        }
         self.quotas.check_new(state, fleet, backups)
     }
 
@@ -232,6 +237,11 @@ impl Invariants {
     /// Reads the disks once more, before exemptions end.
     pub(crate) fn check_quotas(&mut self, fleet: &Fleet, backups: &Backups) -> Result<(), InvariantViolation> {
         self.quotas.check_new(self.journals.state(), fleet, backups)
+    }
+
+    /// Whether a server of the device may have had no room to record a deletion.
+    pub(crate) fn had_full_disks(&self, device: DeviceId, faults: &dyn FaultContext) -> bool {
+        self.damage_reports.had_full_disks(device, faults)
     }
 
     /// Checks that the plan explains the new alerts.
@@ -293,7 +303,7 @@ impl Invariants {
     }
 
     /// Checks that no move is active, no copy is left over, all damage is repaired and all mirrors have caught up, after a time
-    /// without faults.
+    /// without faults. No former fault excuses a violation.
     pub fn check_moves(
         &self,
         fleet: &Fleet,

@@ -232,7 +232,7 @@ impl Disks {
     }
 
     /// Deletes a file or directory permanently, regardless of disk faults: an operator erased it, or its disk was
-    /// lost. No program may have any of it open.
+    /// lost. A file stays readable for a program that has it open.
     pub fn erase(&self, directory: &Path) {
         self.erase_stores(directory);
         let mut machine = self.machine();

@@ -18,8 +18,9 @@ use super::moves::DESTINATION;
 use super::restic::Repository;
 use super::{OperationOutcome, Worker, cursor_of};
 use crate::checks::copies::Key;
-use crate::checks::exemptions::{Cause, Exemption, Exemptions};
+use crate::checks::exemptions::{Cause, DamagedFile, Exemption, Exemptions};
 use crate::checks::expected::Expected;
+use crate::plan::Side;
 use crate::runtime::random::RandomStreams;
 
 /// What the storage servers have acknowledged.
@@ -27,7 +28,8 @@ use crate::runtime::random::RandomStreams;
 pub struct Backups {
     /// Has no entry while the outcome of a put or a deletion is unknown.
     pub objects: BTreeMap<(ArchiveId, ObjectName), Acknowledged>,
-    /// The objects of the reference client that a fault has damaged in their home, while another copy had them.
+    /// The objects of the reference client that a fault has damaged in their home, while another copy had them. It is a record:
+    /// the invariants do not read it.
     pub damaged: BTreeSet<(ArchiveId, ObjectName)>,
     /// The objects that their device has begun to delete.
     pub(crate) deletions: BTreeSet<(ArchiveId, ObjectName)>,
@@ -54,19 +56,17 @@ impl Backups {
     }
 
     /// For each of its devices.
-    pub(crate) fn expected(&self, state: &State) -> impl Iterator<Item = Expected<'_>> {
-        let revision = state.revision();
-        self.devices.iter().map(move |device| Expected::of(self, *device, revision))
+    pub(crate) fn expected(&self) -> impl Iterator<Item = Expected<'_>> {
+        self.devices.iter().map(|device| Expected::of(self, *device))
     }
 
     /// A fault has damaged the file of an object in this archive or mirror.
     pub(crate) fn expect_damage(&mut self, archive: &Archive, key: Key, bytes: u64) {
-        if let Key::Named(name) = &key
-            && !archive.is_mirror()
-        {
+        let side = if archive.is_mirror() { Side::Mirror } else { Side::Source };
+        if let (Key::Named(name), Side::Source) = (&key, side) {
             self.damaged.insert((archive.id, name.clone()));
         }
-        self.exemptions.grant_damage(archive.device, key, bytes);
+        self.exemptions.grant_damage(archive.device, key, DamagedFile { side, bytes });
     }
 
     /// `cause` is for the homes on the store point.
@@ -79,6 +79,9 @@ impl Backups {
     /// The ledger returns from the state `lost` to `kept`. It then merges each leftover, because it cannot know what that has served.
     /// Events after `lost` can have placed an archive, or ended its move.
     pub(crate) fn expect_loss_of_history(&mut self, lost: &State, kept: &State) {
+        for last in self.objects.values_mut() {
+            last.since = last.since.min(kept.revision());
+        }
         for device in &self.devices {
             self.exemptions.grant(*device, Cause::NewEpoch);
             let homes = homes_at_rest(kept, *device);

@@ -148,6 +148,9 @@ regressions! {
          never ended.",
     record_that_expires_at_a_recovery_is_checked:
         "A recovered node deleted its last old record as it started, and `history-preserved` looked for that record.",
+    deletion_on_full_disks_does_not_return:
+        "Both disks of a home were full. It acknowledged deletions that it could not record, and after a restart it took the \
+         objects back from its mirror.",
 }
 
 fn directory() -> PathBuf {

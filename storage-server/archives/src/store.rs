@@ -243,6 +243,15 @@ impl ArchiveStore {
         Ok(())
     }
 
+    /// Records the deletions for which neither disk had room. After a restart, their objects would count as missing.
+    #[doc(hidden)]
+    pub async fn record_deletions(&self) -> Result<(), ArchiveRefusal> {
+        for copy in self.account(|accounts| accounts.with_unrecorded_deletions()) {
+            self.in_copy(copy, |copy| Ok(copy.audit()?)).await?;
+        }
+        Ok(())
+    }
+
     /// Has each copy compared with its inventory before its next use. A disk that was offline can return in another state.
     pub fn forget_audits(&self) {
         self.account(Accounts::forget_audits);

@@ -115,7 +115,7 @@ fn check_disk(
     Err(broken(
         "no-false-alarm",
         format!(
-            "revision {revision} reports the store point of {process} on {path} offline ({reason}), but the disk always worked"
+            "revision {revision} reports the store point of {process} on {path} offline ({reason}), but no fault of the disk explains that"
         ),
     ))
 }

@@ -9,13 +9,14 @@
 use std::cell::LazyCell;
 
 use bursar_domain::archive::{Archive, CopyId, Status};
-use bursar_domain::{Cursor, DestinationId, State};
+use bursar_domain::{Cursor, DestinationId, DeviceId, State};
 use bursar_protocol::ObjectKind;
 
 use super::{InvariantViolation, broken};
 use crate::checks::copies::{Key, OBJECT_PREFIX, Objects, StoredObject, directory_of, directory_of_copy, objects_at, objects_on};
 use crate::checks::exemptions::Cause;
 use crate::checks::expected::Expected;
+use crate::plan::Side;
 use crate::system::fleet::Fleet;
 use crate::workload::{Backups, OFFSITE};
 
@@ -47,16 +48,28 @@ pub(super) fn check_responses(backups: &Backups) -> Result<(), InvariantViolatio
     }
 }
 
-pub(super) fn check_new(state: &State, fleet: &Fleet, backups: &Backups) -> Result<(), InvariantViolation> {
-    for expected in backups.expected(state) {
+pub(super) fn check_new(
+    state: &State,
+    fleet: &Fleet,
+    backups: &Backups,
+    has_failed_disk: impl Fn(DeviceId) -> bool,
+) -> Result<(), InvariantViolation> {
+    for expected in backups.expected() {
+        let device = expected.device;
         let name = if expected.repository.is_some() { "snapshots-intact" } else { "archives-intact" };
-        let failed = |detail| broken(name, format!("at revision {}, for {}, {detail}", state.revision(), expected.device));
-        check_homes(state, fleet, backups, &expected).map_err(failed)?;
+        let checked = check_homes(state, fleet, backups, &expected.known_at(state.revision()), has_failed_disk(device));
+        checked.map_err(|detail| broken(name, format!("at revision {}, for {device}, {detail}", state.revision())))?;
     }
     Ok(())
 }
 
-fn check_homes(state: &State, fleet: &Fleet, backups: &Backups, expected: &Expected<'_>) -> Result<(), String> {
+fn check_homes(
+    state: &State,
+    fleet: &Fleet,
+    backups: &Backups,
+    expected: &Expected<'_>,
+    has_failed_disk: bool,
+) -> Result<(), String> {
     let exemptions = &backups.exemptions;
     let device = expected.device;
     let homes = homes(state, fleet, backups, expected)?;
@@ -66,10 +79,10 @@ fn check_homes(state: &State, fleet: &Fleet, backups: &Backups, expected: &Expec
         expected.intact(copies.iter().flat_map(|objects| objects.iter()))
     });
     let is_excused = |key: &Key| {
-        // A drain leaves out what its source cannot read, and must report that. `no-false-damage` asks for the fault.
-        let is_left_out = homes.iter().any(|home| home.is_damage_reported && !home.has_file(key));
+        // A drain leaves out what its source cannot read, and must report that.
+        let is_left_out = has_failed_disk && homes.iter().any(|home| home.is_damage_reported && !home.has_file(key));
         on_any_disk.contains(key)
-            && (exemptions.excuse_damage(device, key)
+            && (exemptions.excuse_damage_in(Side::Source, device, key)
                 || exemptions.excuse_home(device)
                 || exemptions.excuse_if(is_left_out, device, Cause::FailedDisk))
     };
@@ -109,7 +122,7 @@ pub(super) fn check_final(state: &State, fleet: &Fleet, backups: &Backups) -> Re
     if let Some(row) = state.moves().iter().find(|row| row.stage.is_active() || row.cleanup.is_some()) {
         return Err(broken(FINISH, format!("{} is {:?}, with the cleanup {:?}", row.id, row.stage, row.cleanup)));
     }
-    for expected in backups.expected(state) {
+    for expected in backups.expected() {
         let homes = homes(state, fleet, backups, &expected).map_err(|detail| broken(FINISH, detail))?;
         let present = expected.intact(homes.iter().flat_map(Home::visible));
         if let Some(key) = expected.required.difference(&present).next() {

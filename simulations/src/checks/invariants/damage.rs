@@ -44,10 +44,10 @@ impl DamageReports {
             if self.judged.insert(archive.id, damage.clone()).as_ref() == Some(damage) {
                 continue;
             }
-            let has_failed = disks.iter().any(|disk| faults.archive_disk_ever_failed(&disk.process, &disk.path));
-            let were_full = disks.iter().any(|disk| faults.both_inventories_ever_failed(&disk.process, &disk.path));
+            let has_failed = self.has_failed_disk(archive.device, faults);
+            let were_full = self.had_full_disks(archive.device, faults);
             let key = Key::of_damage(damage);
-            let required = Expected::of(backups, archive.device, state.revision()).required;
+            let required = Expected::of(backups, archive.device).required;
             let may_be_deleted = key.as_ref().is_some_and(|key| !required.contains(key));
             let exemptions = &backups.exemptions;
             let is_explained = key.is_some_and(|key| exemptions.excuse_damage(archive.device, &key))
@@ -59,5 +59,13 @@ impl DamageReports {
             }
         }
         Ok(())
+    }
+
+    pub(super) fn has_failed_disk(&self, device: DeviceId, faults: &dyn FaultContext) -> bool {
+        self.disks.get(&device).into_iter().flatten().any(|disk| faults.archive_disk_ever_failed(&disk.process, &disk.path))
+    }
+
+    pub(super) fn had_full_disks(&self, device: DeviceId, faults: &dyn FaultContext) -> bool {
+        self.disks.get(&device).into_iter().flatten().any(|disk| faults.both_inventories_ever_failed(&disk.process, &disk.path))
     }
 }

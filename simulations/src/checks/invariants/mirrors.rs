@@ -14,6 +14,7 @@ use bursar_domain::{DestinationId, State};
 use super::{InvariantViolation, broken};
 use crate::checks::copies::{Key, lasting_files, objects_at, objects_on};
 use crate::checks::expected::Expected;
+use crate::plan::Side;
 use crate::system::fleet::Fleet;
 use crate::workload::{Backups, DESTINATION, OFFSITE};
 
@@ -30,12 +31,12 @@ impl MirroredObjects {
     pub(super) fn check_new(&mut self, state: &State, fleet: &Fleet, backups: &Backups) -> Result<(), InvariantViolation> {
         let is_offsite = |server| state.servers().get(server).is_some_and(|row| row.destination == DestinationId(OFFSITE));
         let copies = objects_on(fleet, state.store_points().iter().map(|row| &**row).filter(|row| is_offsite(row.server)));
-        for expected in backups.expected(state) {
+        for expected in backups.expected() {
             let visible = copies.iter().flat_map(|objects| objects.iter()).filter(|object| object.is_visible);
-            let present = expected.intact(visible.filter(|object| expected.lasting.contains(&object.key)));
-            for key in expected.lasting.difference(&present) {
+            let present = expected.intact(visible.filter(|object| expected.never_deleted.contains(&object.key)));
+            for key in expected.never_deleted.difference(&present) {
                 if self.reached.remove(key)
-                    && !backups.exemptions.excuse_damage(expected.device, key)
+                    && !backups.exemptions.excuse_damage_in(Side::Mirror, expected.device, key)
                     && !backups.exemptions.excuse_lost_mirror(expected.device)
                 {
                     return Err(broken("mirrors-keep", format!("{key} has left its mirror, although no client has deleted it")));

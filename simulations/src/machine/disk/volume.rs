@@ -367,7 +367,8 @@ impl Volume {
                 entries.remove(name);
             }
         }
-        self.visible = reachable(&self.visible);
+        let linked = reachable(&self.visible);
+        self.visible.retain(|inode, _| linked.contains_key(inode) || self.open_files.contains_key(inode));
         let affects = |kind: &ChangeKind| match kind {
             ChangeKind::Entry { name: changed, .. } | ChangeKind::NoEntry { name: changed } => changed == name,
             ChangeKind::Renamed { from, to } => from == name || to == name,

@@ -10,7 +10,6 @@ use tokio::time::Instant;
 
 use super::{POLL_INTERVAL, Production, carry_out};
 use crate::checks::copies::{Key, directory_of_copy, objects_at};
-use crate::checks::exemptions::Cause;
 use crate::checks::expected::Expected;
 use crate::checks::invariants::{FaultContext, InvariantViolation};
 use crate::faults::injected_faults::InjectedFaults;
@@ -96,7 +95,7 @@ impl Production {
         for row in state.moves().iter().filter(|row| row.stage == Stage::Switched) {
             let archive = state.archives().get(row.archive)?;
             if matches!(row.cleanup, Some(Cleanup::Scheduled { .. })) && archive.repository.is_none() {
-                let required = Expected::of(&backups, archive.device, state.revision()).required;
+                let required = Expected::of(&backups, archive.device).required;
                 let leftover = objects_at(&state, fleet, row.route.from);
                 let repairable = leftover.iter().filter(|object| object.file.is_some() && required.contains(&object.key));
                 candidates.extend(repairable.map(|object| (&**archive, object.name.clone())));
@@ -137,13 +136,13 @@ impl Production {
         simulation.fault_log.note_recovery();
         let state = self.invariants().journals.state().clone();
         let mut backups = self.workload().backups();
-        let mut unchecked = BTreeSet::new();
+        let mut not_required = BTreeSet::new();
         for archive in backups.archives(&state) {
-            let required = Expected::of(&backups, archive.device, state.revision()).required;
+            let required = Expected::of(&backups, archive.device).required;
             let objects = objects_at(&state, self.fleet(), archive.home);
-            unchecked.extend(objects.iter().map(|object| object.key.clone()).filter(|key| !required.contains(key)));
+            not_required.extend(objects.iter().map(|object| object.key.clone()).filter(|key| !required.contains(key)));
         }
-        backups.exemptions.end_damage(|_, key| !unchecked.contains(key));
+        backups.exemptions.end_damage_except(&not_required);
     }
 
     /// Waits until no move is active, no copy is left over, and all mirrors have caught up. That ends the exemptions for
@@ -189,21 +188,20 @@ impl Production {
     async fn apply_remedies_for_damage(&self, simulation: &Simulation) {
         let state = self.invariants().journals.state().clone();
         let operator = self.special_worker(simulation, ARCHIVE_OPERATOR);
+        let faults = InjectedFaults::of(simulation);
         for archive in state.archives().iter() {
             let Some(damage) = &archive.damage else { continue };
             let Some(home) = state.store_points().get(archive.home.store_point) else { continue };
-            if InjectedFaults::of(simulation).archive_disk_ever_failed(self.fleet().process_of(home.server), home.path.as_str()) {
+            if faults.archive_disk_ever_failed(self.fleet().process_of(home.server), home.path.as_str()) {
                 let _repeated_later = operator.lock().await.verify_archive(archive.id).await;
             }
             let Some(Key::Named(name)) = Key::of_damage(damage) else { continue };
-            let lacks_deletion = {
+            let is_deleted = {
                 let backups = self.workload().backups();
-                let key = (archive.id, name.clone());
-                backups.exemptions.was_used(archive.device, Cause::FullDisks)
-                    && backups.deletions.contains(&key)
-                    && backups.objects.get(&key).is_none_or(|last| last.stored.is_none())
+                backups.deletions.iter().any(|(_, deleted)| *deleted == name)
+                    && !Expected::of(&backups, archive.device).required.contains(&Key::Named(name.clone()))
             };
-            if lacks_deletion {
+            if is_deleted && !archive.is_mirror() && self.invariants().had_full_disks(archive.device, &faults) {
                 let _repeated_later = operator.lock().await.delete_again(archive.id, &name).await;
             }
         }

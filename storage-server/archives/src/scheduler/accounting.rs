@@ -118,12 +118,15 @@ impl Accounting<'_> {
         }
     }
 
-    /// Nothing else would notice before the next scrub that the directory of an idle copy is gone.
+    /// Nothing else would notice before the next scrub that the directory of an idle copy is gone, or that its disk has room again.
     async fn watch_directories(&self) -> ! {
         loop {
             sleep(DIRECTORIES_INTERVAL).await;
             if let Err(error) = self.store.notice_missing().await {
                 debug!(store_point = %self.id, %error, "cannot list the directories of a store point, retrying");
+            }
+            if let Err(error) = self.store.record_deletions().await {
+                debug!(store_point = %self.id, %error, "cannot record deletions, retrying");
             }
         }
     }

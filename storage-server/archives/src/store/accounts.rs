@@ -107,6 +107,12 @@ impl Accounts {
         self.copies.iter().map(|(copy, account)| (*copy, account.size)).collect()
     }
 
+    /// It misses a copy whose lock is held.
+    pub(super) fn with_unrecorded_deletions(&self) -> Vec<CopyId> {
+        let accounts = self.copies.iter().filter(|(_, account)| !account.writer.unrecorded_deletions.is_empty());
+        accounts.map(|(copy, _)| *copy).collect()
+    }
+
     pub(super) fn used_bytes(&self) -> u64 {
         self.stored_bytes + self.reserved_bytes + self.incoming.values().sum::<u64>()
     }

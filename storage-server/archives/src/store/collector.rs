@@ -158,7 +158,17 @@ impl LockedCopy<'_> {
 
     /// Carries out the deletion of a device in the format `objects`.
     pub(super) fn delete_object(&mut self, name: ObjectName) -> io::Result<()> {
-        self.commit(vec![Edit::Remove(name), Edit::Advance])
+        self.commit(vec![Edit::Remove(name.clone()), Edit::Advance])?;
+        self.record_deletion(&name)
+    }
+
+    /// On full disks, a file is removed first, which usually makes room for the record. The device must not rely on the deletion
+    /// before that: after a restart, the object would count as missing, and a repair would bring it back.
+    pub(super) fn record_deletion(&mut self, name: &ObjectName) -> io::Result<()> {
+        if self.writer.unrecorded_deletions.contains(name) {
+            self.audit()?;
+        }
+        if self.writer.unrecorded_deletions.contains(name) { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
     }
 
     /// Removes those of the objects that are still damaged.
