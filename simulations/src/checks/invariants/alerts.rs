@@ -41,6 +41,7 @@ fn has_cause(kind: Kind, plan: &Plan) -> bool {
     let has_sequel = |explains: fn(&Sequel) -> bool| plan.sequels.iter().any(explains);
     let has_action = |action: Action| plan.operations.iter().any(|operation| operation.action == action);
     let has_emergency = !plan.emergencies.is_empty();
+    let has_upgrade = has_action(Action::StartUpgrade) || has_action(Action::StartUpgradeEarly);
     let skips_time = !plan.time_steps.is_empty()
         || has_fault(|fault| matches!(fault, FaultKind::ClockJump { .. }))
         || has_sequel(|sequel| matches!(sequel, Sequel::DaysPass { .. } | Sequel::Attack { .. }));
@@ -68,9 +69,7 @@ fn has_cause(kind: Kind, plan: &Plan) -> bool {
         | Kind::UpgradeFailed
         | Kind::UpgradeInstalled
         | Kind::UpgradeStalled
-        | Kind::DeviceUpgradePaused => {
-            has_action(Action::AddRelease) || has_sequel(|sequel| matches!(sequel, Sequel::NewPackage { .. }))
-        }
+        | Kind::DeviceUpgradePaused => has_upgrade || has_sequel(|sequel| matches!(sequel, Sequel::NewPackage { .. })),
         Kind::BackupOverdue | Kind::BackupUnverified => plan.has_backups() || skips_time,
         Kind::CertificateExpiring | Kind::CaExpiring => skips_time,
         Kind::OwnCertificateExpiring => has_sequel(|sequel| matches!(sequel, Sequel::OwnCertificate { .. })),
@@ -94,7 +93,7 @@ fn has_cause(kind: Kind, plan: &Plan) -> bool {
         | Kind::ArchiveDamaged => true,
         // Almost every fault can cause these.
         Kind::AuthorityNodeDown | Kind::AuthorityNodeStalled | Kind::NoFailureTolerance | Kind::FrequentElections => {
-            plan.fault_count() > 0 || has_emergency || !plan.sequels.is_empty() || has_action(Action::AddRelease)
+            plan.fault_count() > 0 || has_emergency || !plan.sequels.is_empty() || has_upgrade
         }
     }
 }
