@@ -139,7 +139,7 @@ fn parse(files: &Files, duplicate: Option<&Bytes>) -> Objects {
     }
     let object = |(name, is_visible): (String, bool)| {
         let key = Key::parse(&name)?;
-        let name = format!("{OBJECT_PREFIX}{name}");
+        let name = file_of_object(&name);
         Some(StoredObject { key, is_visible, file: files.get(&name).cloned().flatten(), name })
     };
     records.is_visible.into_iter().filter_map(object).collect()
@@ -209,7 +209,7 @@ pub(crate) fn directory_of_copy(state: &State, location: Location) -> PathBuf {
     directory_of(store_point_of(state, location)).join(location.copy.to_string())
 }
 
-pub(crate) fn file_of_object(name: &ObjectName) -> String {
+pub(crate) fn file_of_object(name: &impl fmt::Display) -> String {
     format!("{OBJECT_PREFIX}{name}")
 }
 

@@ -9,6 +9,7 @@ use bursar_domain::DeviceId;
 use serde::Deserialize;
 
 use super::copies::Key;
+use super::invariants::FaultContext;
 use crate::plan::Side;
 
 /// The fault that explains an exemption.
@@ -70,9 +71,20 @@ pub(crate) struct DamagedFile {
     pub bytes: u64,
 }
 
+/// A disk on which a device has had a home or a mirror. Damage is passed on to the next copy.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct UsedDisk {
+    pub device: DeviceId,
+    pub process: String,
+    pub path: String,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Exemptions {
     granted: BTreeSet<Exemption>,
+    disks: BTreeSet<UsedDisk>,
+    /// They end when the fleet has recovered from their faults.
+    of_disks: BTreeSet<Exemption>,
     damaged: BTreeMap<(DeviceId, Key), DamagedFile>,
     /// Those that were used, each with whether the trace has it.
     used: Mutex<BTreeMap<Exemption, bool>>,
@@ -81,6 +93,20 @@ pub(crate) struct Exemptions {
 impl Exemptions {
     pub fn grant(&mut self, device: DeviceId, cause: Cause) {
         self.granted.insert(Exemption { device, cause });
+    }
+
+    /// Grants and ends the exemptions for failed and full disks. `disks` are those that are in use now.
+    pub fn follow_disks(&mut self, disks: Vec<UsedDisk>, faults: &dyn FaultContext) {
+        self.disks.extend(disks);
+        self.of_disks.clear();
+        for UsedDisk { device, process, path } in &self.disks {
+            if faults.archive_disk_ever_failed(process, path) {
+                self.of_disks.insert(Exemption { device: *device, cause: Cause::FailedDisk });
+            }
+            if faults.both_inventories_ever_failed(process, path) {
+                self.of_disks.insert(Exemption { device: *device, cause: Cause::FullDisks });
+            }
+        }
     }
 
     pub fn covers_an_archive(&self) -> bool {
@@ -138,8 +164,17 @@ impl Exemptions {
         self.excuse(device, |cause| cause.affects_home() || cause == Cause::NewEpoch)
     }
 
+    pub fn excuse_failed_disk(&self, device: DeviceId) -> bool {
+        self.excuse(device, |cause| cause == Cause::FailedDisk)
+    }
+
+    pub fn excuse_full_disks(&self, device: DeviceId) -> bool {
+        self.excuse(device, |cause| cause == Cause::FullDisks)
+    }
+
     fn excuse(&self, device: DeviceId, explains: impl Fn(Cause) -> bool) -> bool {
-        let found = self.granted.iter().find(|exemption| exemption.device == device && explains(exemption.cause));
+        let found =
+            self.granted.iter().chain(&self.of_disks).find(|exemption| exemption.device == device && explains(exemption.cause));
         found.is_some_and(|exemption| self.excuse_if(true, device, exemption.cause))
     }
 

@@ -35,15 +35,25 @@ impl<'b> Expected<'b> {
         Self { device, required: keys(true), deleted: keys(false), never_deleted: keys(true), repository: None, named }
     }
 
-    pub fn of_repository(repository: &'b Repository) -> Self {
+    fn of_repository(repository: &'b Repository) -> Self {
         let most = repository.bounds.most();
         let deleted = repository.objects.keys().copied().filter(|key| !most.contains(key));
         let without_lock = |key: ObjectKey| (key.kind != ObjectKind::Locks).then_some(Key::Restic(key));
         Self {
-            device: repository.device,
             required: repository.bounds.least().into_iter().filter_map(without_lock).collect(),
             deleted: deleted.filter_map(without_lock).collect(),
             never_deleted: repository.lasting_snapshots().map(Key::Restic).collect(),
+            ..Self::contents_of(repository)
+        }
+    }
+
+    /// Knows what was put, but requires nothing.
+    pub const fn contents_of(repository: &'b Repository) -> Self {
+        Self {
+            device: repository.device,
+            required: BTreeSet::new(),
+            deleted: BTreeSet::new(),
+            never_deleted: BTreeSet::new(),
             repository: Some(repository),
             named: BTreeMap::new(),
         }

@@ -43,7 +43,7 @@ mod votes;
 use std::collections::BTreeSet;
 use std::fmt;
 
-use bursar_domain::{DeviceId, Revision};
+use bursar_domain::Revision;
 
 use crate::plan::Plan;
 use crate::simulation::Simulation;
@@ -193,9 +193,9 @@ impl Invariants {
             archives::check_responses(backups)?;
             // A pass soon ends what is wrong in a mirror.
             mirrors::check_validity(self.journals.state(), fleet, backups)?;
-            self.damage_reports.check_new(self.journals.state(), fleet, backups, fault_context)?;
+            self.damage_reports.check_new(self.journals.state(), backups)?;
             if self.checks.is_multiple_of(DISKS_EVERY) {
-                self.check_disks(fleet, backups, fault_context)?;
+                self.check_disks(fleet, backups)?;
             }
             self.cleanups.check_new(self.journals.state(), fleet)?;
         }
@@ -208,24 +208,19 @@ impl Invariants {
 
     /// A leader can stop before its newest records are compared. A server may have carried them out, so the disks are then judged
     /// at the next check that has those records.
-    fn check_disks(&mut self, fleet: &Fleet, backups: &Backups, faults: &dyn FaultContext) -> Result<(), InvariantViolation> {
+    fn check_disks(&mut self, fleet: &Fleet, backups: &Backups) -> Result<(), InvariantViolation> {
         let state = self.journals.state();
         let is_ahead = |server| {
             let position = fleet.stored_projection(server).ok().flatten().map(|saved| saved.position);
             position.is_some_and(|position| position.epoch == state.epoch() && position.revision > state.revision())
         };
-        // It decodes the projection of each server, so it is asked only if there is a reason.
-        let is_journal_behind = || fleet.planned_servers(state).any(|server| is_ahead(server.id));
-        if fleet.leader().is_none() && is_journal_behind() {
+        if fleet.leader().is_none() && fleet.planned_servers(state).any(|server| is_ahead(server.id)) {
             return Ok(());
         }
         if backups.has_mirrors {
             self.mirrored_objects.check_new(state, fleet, backups)?;
         }
-        let checked = archives::check_new(state, fleet, backups, |device| self.damage_reports.has_failed_disk(device, faults));
-        if checked.is_err() && !is_journal_behind() {
-            return checked;
-        }
+        archives::check_new(state, fleet, backups)?;
         self.quotas.check_new(state, fleet, backups)
     }
 
@@ -237,11 +232,6 @@ impl Invariants {
     /// Reads the disks once more, before exemptions end.
     pub(crate) fn check_quotas(&mut self, fleet: &Fleet, backups: &Backups) -> Result<(), InvariantViolation> {
         self.quotas.check_new(self.journals.state(), fleet, backups)
-    }
-
-    /// Whether a server of the device may have had no room to record a deletion.
-    pub(crate) fn had_full_disks(&self, device: DeviceId, faults: &dyn FaultContext) -> bool {
-        self.damage_reports.had_full_disks(device, faults)
     }
 
     /// Checks that the plan explains the new alerts.

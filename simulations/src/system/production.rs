@@ -344,10 +344,14 @@ impl SystemUnderTest for Production {
     fn check_new(&self, simulation: &Simulation) -> Result<(), InvariantViolation> {
         let followers = self.followers.get().map_or(&[][..], Vec::as_slice);
         let claims = self.workload.get().map(Workload::take_claims).unwrap_or_default();
-        let backups = self.workload.get().map(Workload::backups);
-        let observers = Observers { followers, overview: self.overview.get(), claims: &claims, backups: backups.as_deref() };
+        let faults = InjectedFaults::of(simulation);
+        let mut backups = self.workload.get().map(Workload::backups);
         let mut invariants = self.invariants();
-        let checked = invariants.check_new(self.fleet(), observers, &InjectedFaults::of(simulation));
+        if let Some(backups) = &mut backups {
+            backups.expect_faults_of_disks(invariants.journals.state(), self.fleet(), &faults);
+        }
+        let observers = Observers { followers, overview: self.overview.get(), claims: &claims, backups: backups.as_deref() };
+        let checked = invariants.check_new(self.fleet(), observers, &faults);
         self.fleet().update_new_machines(invariants.journals.state());
         self.journal_tracer.lock().unwrap_or_else(PoisonError::into_inner).trace_new(&invariants.journals, &simulation.trace);
         for code in self.workload.get().map(Workload::take_problem_codes).unwrap_or_default() {

@@ -17,11 +17,13 @@ use bytes::Bytes;
 use super::moves::DESTINATION;
 use super::restic::Repository;
 use super::{OperationOutcome, Worker, cursor_of};
-use crate::checks::copies::Key;
-use crate::checks::exemptions::{Cause, DamagedFile, Exemption, Exemptions};
+use crate::checks::copies::{Key, store_point_of};
+use crate::checks::exemptions::{Cause, DamagedFile, Exemption, Exemptions, UsedDisk};
 use crate::checks::expected::Expected;
+use crate::checks::invariants::FaultContext;
 use crate::plan::Side;
 use crate::runtime::random::RandomStreams;
+use crate::system::fleet::Fleet;
 
 /// What the storage servers have acknowledged.
 #[derive(Debug, Default)]
@@ -67,6 +69,16 @@ impl Backups {
             self.damaged.insert((archive.id, name.clone()));
         }
         self.exemptions.grant_damage(archive.device, key, DamagedFile { side, bytes });
+    }
+
+    pub(crate) fn expect_faults_of_disks(&mut self, state: &State, fleet: &Fleet, faults: &dyn FaultContext) {
+        let disk_of = |archive: &Archive| UsedDisk {
+            device: archive.device,
+            process: fleet.process_of(archive.home.server).to_owned(),
+            path: store_point_of(state, archive.home).path.to_string(),
+        };
+        let disks = self.archives(state).map(disk_of).collect();
+        self.exemptions.follow_disks(disks, faults);
     }
 
     /// `cause` is for the homes on the store point.

@@ -54,7 +54,7 @@ use tokio::{
     sync::{Notify, OwnedMutexGuard, Semaphore, watch},
     time::timeout,
 };
-use tracing::warn;
+use tracing::{debug, warn};
 
 use crate::{
     layout::{self, DELETED, INCOMING, PART, file_name, if_found, incoming_name, is_full, object_names},
@@ -243,13 +243,15 @@ impl ArchiveStore {
         Ok(())
     }
 
-    /// Records the deletions for which neither disk had room. After a restart, their objects would count as missing.
+    /// Records the deletions for which neither disk had room. After a restart, their objects would count as missing. One copy that
+    /// fails does not stop the others.
     #[doc(hidden)]
-    pub async fn record_deletions(&self) -> Result<(), ArchiveRefusal> {
+    pub async fn record_deletions(&self) {
         for copy in self.account(|accounts| accounts.with_unrecorded_deletions()) {
-            self.in_copy(copy, |copy| Ok(copy.audit()?)).await?;
+            if let Err(error) = self.in_copy(copy, |copy| Ok(copy.record_deletions()?)).await {
+                debug!(%copy, %error, "cannot record deletions, retrying");
+            }
         }
-        Ok(())
     }
 
     /// Has each copy compared with its inventory before its next use. A disk that was offline can return in another state.

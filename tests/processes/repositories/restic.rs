@@ -10,6 +10,7 @@ use crate::support::{
     leftovers,
     manual::Manual,
     pages::{fences, sections},
+    program::Background,
     restic::{Laptop, OWN_CERTIFICATE_FOR_LOCALHOST, restic, restic_in_path},
     shell::Shell,
     stderr_of, until,
@@ -315,6 +316,16 @@ async fn destination_has_its_own_name_and_certificate() {
     assert!(crate::support::program::doctor(&laptop.vault.servers[other].dir).of("device certificate").warning);
 }
 
+async fn start_sample_demo(shell: &Shell) -> Background {
+    let mut demo = shell.start("bursar demo --sample --ports auto --dir demo", "demo.log");
+    until("the demo is ready", async || {
+        demo.expect_running();
+        demo.messages().contains("Ctrl-C stops").then_some(())
+    })
+    .await;
+    demo
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn sample_demo_claims_no_backups_if_restic_fails() {
     let folder = tempfile::tempdir().expect("a temporary directory");
@@ -323,12 +334,7 @@ async fn sample_demo_claims_no_backups_if_restic_fails() {
     shell.output_of("mkdir broken && ln -s /bin/false broken/restic");
     shell.export(&format!("export PATH=\"{}/broken:$PATH\"", folder.path().display()));
 
-    let mut demo = shell.start("bursar demo --sample --ports auto --dir demo", "demo.log");
-    until("the demo is ready", async || {
-        demo.expect_running();
-        demo.messages().contains("Ctrl-C stops").then_some(())
-    })
-    .await;
+    let mut demo = start_sample_demo(&shell).await;
 
     let welcome = demo.messages();
     assert!(welcome.contains("Not all sample devices have a new backup") && !welcome.contains("have backups"), "{welcome}");
@@ -346,12 +352,7 @@ async fn sample_demo_has_backups_and_shows_how_to_add_one() {
     let plain: DemoOutput = serde_json::from_str(&shell.output_of("bursar demo --json --ports auto --dir demo")).expect("JSON");
     assert_eq!(plain.of_role("storage-server").count(), 2);
     shell.output_of("bursar demo --stop --dir demo");
-    let mut demo = shell.start("bursar demo --sample --ports auto --dir demo", "demo.log");
-    until("the demo is ready", async || {
-        demo.expect_running();
-        demo.messages().contains("Ctrl-C stops").then_some(())
-    })
-    .await;
+    let mut demo = start_sample_demo(&shell).await;
     let welcome = demo.messages();
     assert!(!welcome.contains("warning") && welcome.contains("Main is mirrored to Offsite"), "{welcome}");
 

@@ -9,12 +9,11 @@
 use std::cell::LazyCell;
 
 use bursar_domain::archive::{Archive, CopyId, Status};
-use bursar_domain::{Cursor, DestinationId, DeviceId, State};
+use bursar_domain::{Cursor, DestinationId, State};
 use bursar_protocol::ObjectKind;
 
 use super::{InvariantViolation, broken};
 use crate::checks::copies::{Key, OBJECT_PREFIX, Objects, StoredObject, directory_of, directory_of_copy, objects_at, objects_on};
-use crate::checks::exemptions::Cause;
 use crate::checks::expected::Expected;
 use crate::plan::Side;
 use crate::system::fleet::Fleet;
@@ -48,43 +47,34 @@ pub(super) fn check_responses(backups: &Backups) -> Result<(), InvariantViolatio
     }
 }
 
-pub(super) fn check_new(
-    state: &State,
-    fleet: &Fleet,
-    backups: &Backups,
-    has_failed_disk: impl Fn(DeviceId) -> bool,
-) -> Result<(), InvariantViolation> {
+pub(super) fn check_new(state: &State, fleet: &Fleet, backups: &Backups) -> Result<(), InvariantViolation> {
     for expected in backups.expected() {
         let device = expected.device;
         let name = if expected.repository.is_some() { "snapshots-intact" } else { "archives-intact" };
-        let checked = check_homes(state, fleet, backups, &expected.known_at(state.revision()), has_failed_disk(device));
+        let checked = check_homes(state, fleet, backups, &expected.known_at(state.revision()));
         checked.map_err(|detail| broken(name, format!("at revision {}, for {device}, {detail}", state.revision())))?;
     }
     Ok(())
 }
 
-fn check_homes(
-    state: &State,
-    fleet: &Fleet,
-    backups: &Backups,
-    expected: &Expected<'_>,
-    has_failed_disk: bool,
-) -> Result<(), String> {
+fn check_homes(state: &State, fleet: &Fleet, backups: &Backups, expected: &Expected<'_>) -> Result<(), String> {
     let exemptions = &backups.exemptions;
     let device = expected.device;
     let homes = homes(state, fleet, backups, expected)?;
     let present = expected.intact(homes.iter().flat_map(Home::visible));
-    let on_any_disk = LazyCell::new(|| {
-        let copies = objects_on(fleet, state.store_points().iter().map(|row| &**row));
-        expected.intact(copies.iter().flat_map(|objects| objects.iter()))
-    });
+    let copies = LazyCell::new(|| objects_on(fleet, state.store_points().iter().map(|row| &**row)));
+    let files = || copies.iter().flat_map(|objects| objects.iter());
+    let on_any_disk = LazyCell::new(|| expected.intact(files()));
+    // A drain leaves out what its source cannot read, and must report that.
+    let is_left_out = |key: &Key| {
+        homes.iter().any(|home| home.is_damage_reported && !home.has_file(key))
+            && expected.intact(files().filter(|object| object.is_visible)).contains(key)
+    };
     let is_excused = |key: &Key| {
-        // A drain leaves out what its source cannot read, and must report that.
-        let is_left_out = has_failed_disk && homes.iter().any(|home| home.is_damage_reported && !home.has_file(key));
         on_any_disk.contains(key)
             && (exemptions.excuse_damage_in(Side::Source, device, key)
                 || exemptions.excuse_home(device)
-                || exemptions.excuse_if(is_left_out, device, Cause::FailedDisk))
+                || (is_left_out(key) && exemptions.excuse_failed_disk(device)))
     };
     if let Some(key) = expected.required.difference(&present).find(|key| !is_excused(key)) {
         let place = if on_any_disk.contains(key) { "its home" } else { "any copy" };
@@ -105,14 +95,13 @@ fn check_homes(
 fn homes(state: &State, fleet: &Fleet, backups: &Backups, expected: &Expected<'_>) -> Result<Vec<Home>, String> {
     let mut homes = Vec::new();
     for archive in backups.archives(state).filter(|archive| archive.device == expected.device) {
-        let objects = objects_at(state, fleet, archive.home);
         let directory = directory_of_copy(state, archive.home);
-        if objects.is_empty() && fleet.disks_of(archive.home.server).durable_entries(&directory).is_none() {
+        if fleet.disks_of(archive.home.server).durable_entries(&directory).is_none() {
             if !backups.exemptions.excuse_any_copy(archive.device) {
                 return Err(format!("{} has no durable directory {}", archive.id, directory.display()));
             }
         } else if !archive.is_mirror() {
-            homes.push(Home { objects, is_damage_reported: archive.damage.is_some() });
+            homes.push(Home { objects: objects_at(state, fleet, archive.home), is_damage_reported: archive.damage.is_some() });
         }
     }
     Ok(homes)

@@ -52,8 +52,8 @@ impl MirroredObjects {
 pub(super) fn check_validity(state: &State, fleet: &Fleet, backups: &Backups) -> Result<(), InvariantViolation> {
     for repository in &backups.repositories {
         let Some(source) = state.archives().get(repository.archive) else { continue };
+        let expected = Expected::contents_of(repository);
         for row in mirror::all_of(state, source) {
-            let expected = Expected::of_repository(repository);
             let objects = objects_at(state, fleet, row.home);
             let present = expected.intact(objects.iter().filter(|object| object.is_visible));
             // That is damage, which the copy reports and has repaired.

@@ -6,9 +6,10 @@ use std::collections::BTreeMap;
 
 use bursar_domain::store_point::Quota;
 use bursar_domain::{State, StorePointId};
+use bursar_protocol::ObjectKind;
 
 use super::{InvariantViolation, broken};
-use crate::checks::copies::{HEADER_BYTES, directory_of};
+use crate::checks::copies::{HEADER_BYTES, Key, directory_of};
 use crate::system::fleet::Fleet;
 use crate::workload::Backups;
 
@@ -28,7 +29,7 @@ impl Quotas {
             let (disks, directory) = (fleet.disks_of(row.server), directory_of(row));
             let copies = disks.durable_entries(&directory).unwrap_or_default().into_keys().filter(|name| is_copy(name, &guids));
             let files = copies.filter_map(|copy| disks.durable_entries(&directory.join(copy))).flatten();
-            let objects = files.filter(|(name, _)| name.starts_with("object.") && !name.starts_with("object.locks."));
+            let objects = files.filter(|(name, _)| Key::of_file(name).is_some_and(|key| !key.is_kind(ObjectKind::Locks)));
             let used: u64 = objects.filter_map(|(_, file)| (file?.len() as u64).checked_sub(HEADER_BYTES)).sum();
             let has_grown = used > self.used.insert(row.id, used).unwrap_or(0);
             // A merge or a rebuild ignores the quota.

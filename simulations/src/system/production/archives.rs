@@ -196,12 +196,14 @@ impl Production {
                 let _repeated_later = operator.lock().await.verify_archive(archive.id).await;
             }
             let Some(Key::Named(name)) = Key::of_damage(damage) else { continue };
-            let is_deleted = {
+            let lacks_record_of_deletion = {
                 let backups = self.workload().backups();
-                backups.deletions.iter().any(|(_, deleted)| *deleted == name)
+                !archive.is_mirror()
+                    && backups.deletions.iter().any(|(_, deleted)| *deleted == name)
                     && !Expected::of(&backups, archive.device).required.contains(&Key::Named(name.clone()))
+                    && backups.exemptions.excuse_full_disks(archive.device)
             };
-            if is_deleted && !archive.is_mirror() && self.invariants().had_full_disks(archive.device, &faults) {
+            if lacks_record_of_deletion {
                 let _repeated_later = operator.lock().await.delete_again(archive.id, &name).await;
             }
         }

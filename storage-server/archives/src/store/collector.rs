@@ -159,16 +159,18 @@ impl LockedCopy<'_> {
     /// Carries out the deletion of a device in the format `objects`.
     pub(super) fn delete_object(&mut self, name: ObjectName) -> io::Result<()> {
         self.commit(vec![Edit::Remove(name.clone()), Edit::Advance])?;
-        self.record_deletion(&name)
+        self.check_deletion_is_recorded(&name)
     }
 
     /// On full disks, a file is removed first, which usually makes room for the record. The device must not rely on the deletion
     /// before that: after a restart, the object would count as missing, and a repair would bring it back.
-    pub(super) fn record_deletion(&mut self, name: &ObjectName) -> io::Result<()> {
-        if self.writer.unrecorded_deletions.contains(name) {
-            self.audit()?;
-        }
+    pub(super) fn check_deletion_is_recorded(&self, name: &ObjectName) -> io::Result<()> {
         if self.writer.unrecorded_deletions.contains(name) { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
+    }
+
+    /// Records the deletions for which neither disk had room, if one has room now.
+    pub(super) fn record_deletions(&mut self) -> io::Result<()> {
+        if self.writer.unrecorded_deletions.is_empty() { Ok(()) } else { self.audit() }
     }
 
     /// Removes those of the objects that are still damaged.

@@ -28,11 +28,6 @@ fn mirror(server: &Server) -> PathBuf {
     server.disk.mirrors.path().join(HOME.copy.to_string())
 }
 
-fn set_both_disks(server: &Server, fault: Fault) {
-    server.disk.faults.set(fault);
-    server.disk.mirror_faults.set(fault);
-}
-
 async fn size(server: &Server) -> Size {
     server.disk.store.inventory().await.unwrap()[&HOME.copy]
 }
@@ -164,12 +159,12 @@ async fn error_of_the_process_does_not_erase_the_inventory() {
 #[tokio::test(start_paused = true)]
 async fn deletion_is_acknowledged_only_once_a_disk_has_recorded_it() {
     let mut server = server_with(&["a", "b"]).await;
-    set_both_disks(&server, Fault::WritesFail(ENOSPC));
+    server.disk.set_faults_of_both(Fault::WritesFail(ENOSPC));
     assert_eq!(code(server.delete("a").await), Code::FreeSpaceLimit);
     assert!(!server.disk.path(&file("a")).exists(), "its room is free");
     assert_eq!(code(server.delete("a").await), Code::FreeSpaceLimit, "also for a repetition");
 
-    set_both_disks(&server, Fault::None);
+    server.disk.set_faults_of_both(Fault::None);
     assert_eq!(code(server.delete("a").await), Code::ObjectNotFound);
 
     server.restart();
@@ -180,13 +175,13 @@ async fn deletion_is_acknowledged_only_once_a_disk_has_recorded_it() {
 async fn deletion_is_recorded_later_if_both_disks_are_full() {
     for is_idle in [false, true] {
         let mut server = server_with(&["a", "b"]).await;
-        set_both_disks(&server, Fault::WritesFail(ENOSPC));
-        server.delete("a").await.unwrap_err();
+        server.disk.set_faults_of_both(Fault::WritesFail(ENOSPC));
+        assert_eq!(code(server.delete("a").await), Code::FreeSpaceLimit);
         assert_eq!(server.damage().await, None);
 
-        set_both_disks(&server, Fault::None);
+        server.disk.set_faults_of_both(Fault::None);
         if is_idle {
-            server.disk.store.record_deletions().await.unwrap();
+            server.disk.store.record_deletions().await;
         } else {
             server.put("c", 10).await.unwrap();
         }

@@ -96,6 +96,12 @@ impl Disk {
         Self { directory, mirrors, faults, mirror_faults, store, batching: Batching::default() }
     }
 
+    /// For the store point, and for the directory of the duplicates.
+    pub fn set_faults_of_both(&self, fault: Fault) {
+        self.faults.set(fault);
+        self.mirror_faults.set(fault);
+    }
+
     /// The store of a new process.
     pub fn reopen(&self) -> ArchiveStore {
         let (open, open_mirrors) = (opener(&self.directory, &self.faults), opener(&self.mirrors, &self.mirror_faults));

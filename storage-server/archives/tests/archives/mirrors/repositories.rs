@@ -356,13 +356,12 @@ async fn listing_of_locks_omits_the_merge_marker() {
 async fn trash_expires_although_both_disks_are_full() {
     let mut source = repositories().await.source;
     delete(&source, put(&source, Data, "pack", 10).await).await;
-    let set = |source: &Server, fault| [&source.disk.faults, &source.disk.mirror_faults].map(|faults| faults.set(fault));
-    set(&source, Fault::WritesFail(ENOSPC));
+    source.disk.set_faults_of_both(Fault::WritesFail(ENOSPC));
 
     let emptied = Terms { trash_horizon: source.clock.now(), ..terms(HOME, Access::Backup) };
     assert_eq!(source.disk.store.expire_trash(&emptied).await.unwrap(), 1);
 
-    set(&source, Fault::None);
+    source.disk.set_faults_of_both(Fault::None);
     put(&source, Index, "index", 10).await;
     source.restart();
     assert_eq!(source.damage().await, None);
