@@ -97,7 +97,7 @@ pub use trash::{Batch, Rollback, Trash};
 #[doc(hidden)]
 pub use usage::{Doubt, JournalHead};
 pub use usage::{Reporter, Usage};
-pub(crate) use usage::{has_lost_changes, record_usage};
+pub(crate) use usage::{has_lost_changes, has_undone_rollback, record_usage};
 
 /// The maximum number of locks. So much of the [limit of objects](OBJECTS_MAX) is reserved for locks and indexes.
 pub const LOCKS_MAX: u64 = 1_000;

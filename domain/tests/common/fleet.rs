@@ -237,6 +237,7 @@ pub(super) fn alerts() -> Vec<Specimen> {
         "failback_needed": Kind::FailbackNeeded => Kind::FailbackNeeded,
         "early_deletion": Kind::EarlyDeletion => Kind::EarlyDeletion,
         "trash_unlocking": Kind::TrashUnlocking => Kind::TrashUnlocking,
+        "rollback_undone": Kind::RollbackUndone => Kind::RollbackUndone,
     };
     fn with_severity(severity: Severity) -> Alert {
         Alert { severity, ..alert() }
@@ -297,6 +298,7 @@ pub(super) fn alerts() -> Vec<Specimen> {
         "home_returned": Reason::HomeReturned => Reason::HomeReturned,
         "overridden": Reason::Overridden => Reason::Overridden,
         "lock_turned_off": Reason::LockTurnedOff => Reason::LockTurnedOff,
+        "copies_joined": Reason::CopiesJoined => Reason::CopiesJoined,
         "nodes_differ": Reason::NodesDiffer => Reason::NodesDiffer,
         "lag_above_limit": Reason::LagAboveLimit => Reason::LagAboveLimit,
         "leader_lost": Reason::LeaderLost => Reason::LeaderLost,

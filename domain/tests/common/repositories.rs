@@ -41,6 +41,7 @@ pub(super) const USAGE: Usage = Usage {
     gap_until: None,
     doubt: None,
     backup_credential: None,
+    undone_rollback: None,
 };
 
 pub(super) const RESTORE_POLICY: RestorePolicy = RestorePolicy { weeks: 8, months: 120 };

@@ -91,6 +91,23 @@ fn model_holds_with_a_fault_at_each_file_operation() {
     }
 }
 
+/// Compares a small backup with its pass after few and after many earlier uploads.
+fn check_work() -> Result<(), String> {
+    let operations_after = |uploads: usize| {
+        let backup = [Step::Sync, Step::Put(Object::Snapshot, Client::Backup), Step::Sync];
+        let operations = check("work", History::of([PUT, DELETE].repeat(uploads).into_iter().chain(backup)));
+        operations.iter().rev().take(2).sum::<u64>()
+    };
+    let few = operations_after(2);
+    let many = operations_after(20);
+    if many * 10 <= few * 12 { Ok(()) } else { Err(format!("{many} file operations after 20 uploads, but {few} after 2")) }
+}
+
+#[test]
+fn work_follows_the_size_of_the_change() {
+    check_work().unwrap();
+}
+
 #[test]
 fn mirror_gets_a_backup_that_was_rolled_back_before_its_pass() {
     check("rollback", History::of([PUT, Step::RollBack { to: 0 }]));

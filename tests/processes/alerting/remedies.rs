@@ -35,8 +35,14 @@ const NOT_APPLICABLE: &[(&str, &str)] = &[
 const NOUNS_OF_STORAGE: &[&str] = &["archive", "credential", "destination", "device", "store-point"];
 const ARCHIVE_KINDS: &[Situation] = &[Situation::Objects, Situation::Restic, Situation::Mirror, Situation::HasMirror];
 /// The alerts that only a restic repository can raise.
-const OF_REPOSITORIES: &[Kind] =
-    &[Kind::DeviceBackupOverdue, Kind::ArchiveQuota, Kind::MassDeletion, Kind::DevicesLockedOut, Kind::SnapshotsVanished];
+const OF_REPOSITORIES: &[Kind] = &[
+    Kind::DeviceBackupOverdue,
+    Kind::ArchiveQuota,
+    Kind::MassDeletion,
+    Kind::DevicesLockedOut,
+    Kind::SnapshotsVanished,
+    Kind::RollbackUndone,
+];
 const OF_MIRRORS: &[Kind] = &[Kind::MirrorBehind, Kind::PromotionNeeded, Kind::FailbackNeeded];
 
 #[tokio::test(flavor = "multi_thread")]

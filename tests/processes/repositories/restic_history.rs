@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use crate::support::{
     archives::list,
-    mirrors::trash_of,
-    restic::{Laptop, restic},
+    mirrors::{object_files, trash_of},
+    restic::Laptop,
     shim, stderr_of,
     storage::{alerts, store_point},
     until,
@@ -25,13 +25,13 @@ impl Laptop {
         self.snapshots().difference(&before).next().expect("a new snapshot").clone()
     }
 
-    fn snapshots(&self) -> BTreeSet<String> {
+    pub fn snapshots(&self) -> BTreeSet<String> {
         let listed: Vec<Value> = serde_json::from_str(&self.restic("laptop", "snapshots --json")).expect("the snapshots");
         listed.iter().map(|snapshot| snapshot["id"].as_str().expect("an ID").to_owned()).collect()
     }
 
     /// Also replaces the credential.
-    async fn roll_back(&self, target: &str) {
+    pub async fn roll_back(&self, target: &str) {
         self.shell.output_of(&format!("bursar archive rollback laptop {target} --yes --wait"));
         self.shell.output_of("rm -r laptop && bursar credential add laptop --out laptop");
         self.until_in_force().await;
@@ -39,6 +39,12 @@ impl Laptop {
 
     /// Takes the disk of the home away, and rebuilds the home from its mirror. Returns the ID of its store point.
     pub async fn promote(&self) -> u64 {
+        let lost = self.take_disk_away().await;
+        self.vault.run("archive promote laptop --yes --wait");
+        lost
+    }
+
+    async fn take_disk_away(&self) -> u64 {
         let lost = self.until_in_force().await.home.store_point;
         fs::rename(&self.vault.directories[&lost], self.path("away")).expect("the disk is taken away");
         until("the store point is offline", async || {
@@ -46,8 +52,35 @@ impl Laptop {
             matches!(condition, StorePointCondition::Offline { .. }).then_some(())
         })
         .await;
-        self.vault.run("archive promote laptop --yes --wait");
         lost
+    }
+
+    async fn return_disk(&self, store_point: u64) {
+        fs::rename(self.path("away"), &self.vault.directories[&store_point]).expect("the disk is back");
+        until("the former home is merged and deleted", async || {
+            let moves: Vec<Move> = list(&self.vault.client, "moves", None).await;
+            moves.iter().all(|it| !it.cleanup_pending).then_some(())
+        })
+        .await;
+    }
+
+    fn save_copy(&self, directory: &Path) {
+        self.shell.output_of(&format!("cp -a {} saved", directory.display()));
+    }
+
+    /// Only the disk of the server with this index returns to its older state. Its data directory stays.
+    fn revert_copy(&mut self, server: usize, directory: &Path) {
+        self.vault.servers[server].kill();
+        self.shell.output_of(&format!("rm -r {0} && mv saved {0}", directory.display()));
+        self.vault.servers[server].start();
+    }
+
+    async fn empty_trash(&self, archive: u64, directory: &Path) {
+        until("the trash is empty", async || {
+            self.vault.run(&format!("archive empty-trash {archive} --yes"));
+            trash_of(directory).is_empty().then_some(())
+        })
+        .await;
     }
 }
 
@@ -103,6 +136,91 @@ async fn promoted_mirror_has_what_happened_while_it_was_offline() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn promoted_mirror_has_a_backup_that_was_rolled_back_while_it_was_offline() {
+    let (mut laptop, _) = Laptop::mirrored(2).await;
+    let first = laptop.snapshots().pop_first().expect("a snapshot");
+    laptop.vault.offsite_server().kill();
+    let wanted = laptop.back_up_new_data();
+    laptop.roll_back(&format!("--to-snapshot {first}")).await;
+    laptop.vault.offsite_server().start();
+    laptop.vault.until_mirrored(1).await;
+
+    laptop.promote().await;
+    laptop.roll_back(&format!("--to-snapshot {wanted}")).await;
+
+    assert_eq!(laptop.snapshots(), [first, wanted].into());
+    laptop.assert_restores("laptop");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn older_disk_of_the_mirror_does_not_undo_a_rollback() {
+    let (mut laptop, [home, mirror]) = Laptop::mirrored(1).await;
+    let good = laptop.snapshots().pop_first().expect("a snapshot");
+    let files = object_files(&home);
+    assert_eq!(laptop.raw("laptop").put("index", "garbage").await.1, 200);
+    laptop.vault.until_mirrored(1).await;
+    laptop.save_copy(&mirror);
+    laptop.roll_back(&format!("--to-snapshot {good}")).await;
+    laptop.vault.until_mirrored(1).await;
+    laptop.empty_trash(1, &home).await;
+    laptop.empty_trash(2, &mirror).await;
+
+    laptop.revert_copy(1, &mirror);
+    laptop.back_up_new_data();
+    laptop.vault.until_mirrored(1).await;
+
+    let new_indexes = object_files(&home).difference(&files).filter(|file| file.starts_with("object.index.")).count();
+    assert_eq!(new_indexes, 1, "only that of the new backup");
+    laptop.assert_restores("laptop");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn disk_from_between_a_prune_and_its_rollback_loses_nothing() {
+    let mut laptop = Laptop::with_backup().await;
+    let wanted = laptop.back_up_new_data();
+    let expected = laptop.snapshots();
+    laptop.restic("laptop", &format!("forget {wanted} --prune"));
+    let archive = laptop.until_in_force().await;
+    let directory = laptop.vault.directory_of(&archive);
+    laptop.save_copy(&directory);
+    laptop.roll_back(&format!("--to-snapshot {wanted}")).await;
+
+    laptop.revert_copy(archive.home.server as usize - 1, &directory);
+    laptop.until_served().await;
+    laptop.empty_trash(1, &directory).await;
+
+    laptop.vault.run("archive verify laptop");
+    assert_eq!(laptop.snapshots(), expected);
+    laptop.assert_restores("laptop");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn join_that_undoes_a_rollback_raises_an_alert() {
+    let (mut laptop, _) = Laptop::mirrored(2).await;
+    let good = laptop.snapshots().pop_first().expect("a snapshot");
+    assert_eq!(laptop.raw("laptop").put("index", "garbage").await.1, 200);
+    laptop.vault.until_mirrored(1).await;
+    laptop.vault.offsite_server().kill();
+    laptop.roll_back(&format!("--to-snapshot {good}")).await;
+    let lost = laptop.take_disk_away().await;
+    laptop.vault.offsite_server().start();
+    let promote = || laptop.shell.run("bursar archive promote laptop --yes --wait").status.success().then_some(());
+    until("the mirror is promoted", async || promote()).await;
+    laptop.shell.output_of("rm -r laptop && bursar credential add laptop --out laptop");
+    laptop.until_in_force().await;
+    assert_eq!(laptop.raw("laptop").put("data", "of a new backup").await.1, 200);
+
+    laptop.return_disk(lost).await;
+
+    laptop.until_alert("rollback_undone").await;
+    assert!(laptop.vault.run("device show laptop").contains("has undone a rollback"));
+    let alert = alerts(&laptop.vault.fleet, Some("kind=rollback_undone")).await.remove(0);
+    let target = alert.text.rsplit(' ').next().expect("a time");
+    laptop.roll_back(&format!("--to {target}")).await;
+    laptop.assert_restores("laptop");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn former_home_does_not_undo_a_rollback() {
     for has_unmirrored_backup in [false, true] {
         let (mut laptop, _) = Laptop::mirrored(2).await;
@@ -119,12 +237,7 @@ async fn former_home_does_not_undo_a_rollback() {
         laptop.vault.mirror("--mirror-rate unlimited");
         laptop.roll_back(&format!("--to-snapshot {good}")).await;
 
-        fs::rename(laptop.path("away"), &laptop.vault.directories[&lost]).expect("the disk is back");
-        until("the former home is merged and deleted", async || {
-            let moves: Vec<Move> = list(&laptop.vault.client, "moves", None).await;
-            moves.iter().all(|it| !it.cleanup_pending).then_some(())
-        })
-        .await;
+        laptop.return_disk(lost).await;
 
         laptop.assert_restores("laptop");
         let [home, mirror] = laptop.vault.until_mirrored(1).await;
@@ -141,13 +254,13 @@ async fn clock_that_was_ahead_spoils_no_rollback() {
     let library = clock.display().to_string();
     laptop.vault.servers[home].kill();
     laptop.vault.servers[home].start_with(&[("LD_PRELOAD", &library), ("CLOCK_AHEAD_S", TWENTY_DAYS_S)]);
-    until("the server is back", async || laptop.shell.run(&restic("laptop", "snapshots")).status.success().then_some(())).await;
+    laptop.until_served().await;
     laptop.back_up_new_data();
     laptop.until_repository("the ledger has the backup", |repository| repository.snapshots == 2).await;
     let while_ahead = laptop.shell.output_of("date -u +%FT%T.%3NZ");
     laptop.vault.servers[home].kill();
     laptop.vault.servers[home].start();
-    until("the server is back", async || laptop.shell.run(&restic("laptop", "snapshots")).status.success().then_some(())).await;
+    laptop.until_served().await;
     for _ in 0..3 {
         laptop.back_up_new_data();
     }

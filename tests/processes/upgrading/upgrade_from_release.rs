@@ -2,10 +2,13 @@
 //!
 //! `scripts/test-released COMMIT` builds the released program, and runs the test for it.
 
-use std::{env, fs, os::unix::fs::symlink, path::PathBuf};
+use std::{env, fs, os::unix::fs::symlink, path::PathBuf, time::Duration};
 
 use bursar_domain::Level;
-use bursar_wire::servers::ServerCondition;
+use bursar_wire::{
+    moves::{Move, MoveStage},
+    servers::ServerCondition,
+};
 
 use crate::{
     repositories::{
@@ -14,8 +17,9 @@ use crate::{
     },
     support::{
         BURSAR, Fleet,
-        archives::{Vault, assert_restorable, create_archive, fill},
+        archives::{Vault, assert_restorable, create_archive, fill, read},
         manual::Manual,
+        mirrors::trash_of,
         recovery::BACKUPS_PAGE,
         restic::Laptop,
         storage::StorageServer,
@@ -96,6 +100,45 @@ async fn from_713f71b() {
     upgrade_by_the_manual(&busy.laptop.vault, "0.2.0").await;
     busy.until_next_command().await;
     busy.finish().await.vault.fleet.stop_and_examine();
+}
+
+/// The release begins a move and a mirror pass, and this version ends them.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released program: run `scripts/test-released 713f71b`"]
+async fn from_713f71b_with_a_move_and_a_lagging_mirror() {
+    let mut vault = Vault::new(released_fleet(), 2, 1).await;
+    let mut offsite = StorageServer::new(&vault.fleet, "offsite-1");
+    offsite.start();
+    vault.add_offsite(offsite, 1).await;
+    let laptop = Laptop::in_vault(vault).await;
+    let vault = &laptop.vault;
+    vault.mirror("");
+    laptop.make_first_backup();
+    let first = laptop.snapshots().pop_first().expect("a snapshot");
+    vault.until_mirrored(1).await;
+    vault.mirror("--mirror-rate 1KB");
+    laptop.shell.output_of("head -c 3000000 /dev/urandom >files/lasting");
+    laptop.restic("laptop", "backup files");
+    laptop.restic("laptop", &format!("forget {first} --prune"));
+    // A move keeps its rate, so this one takes three minutes.
+    vault.limit_moves(Some(16 << 10)).await;
+    let id = vault.start_move(1, 3 - laptop.until_in_force().await.home.store_point).await;
+    vault.until_stage(id, MoveStage::Copying).await;
+
+    upgrade_by_the_manual(vault, "0.2.0").await;
+
+    vault.until_stage(id, MoveStage::Copying).await;
+    assert!(!vault.is_in_sync(1).await);
+    let has_ended = async || (!read::<Move>(&vault.client, &format!("moves/{id}")).await.stage.is_active()).then_some(());
+    bursar_testing::until_with_backoff(Duration::from_secs(600), "the move ends", has_ended).await;
+    vault.mirror("--mirror-rate unlimited");
+    vault.until_stage(id, MoveStage::Cleaned).await;
+    let [home, mirror] = vault.until_mirrored(1).await;
+    assert!(!trash_of(&home).is_empty() && trash_of(&home) == trash_of(&mirror));
+    laptop.assert_restores("laptop");
+    laptop.roll_back(&format!("--to-snapshot {first}")).await;
+    assert_eq!(laptop.snapshots(), [first].into());
+    laptop.restic("laptop", "check --read-data");
 }
 
 /// The released version adds the devices. Their files change only as the remedy of an alert.

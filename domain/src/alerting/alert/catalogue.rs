@@ -817,4 +817,19 @@ catalogue! {
         ],
         ..CRITICAL
     },
+    RollbackUndone = "rollback_undone" => Entry {
+        name: "Rollback undone",
+        text: "A rollback of OWNER is undone",
+        cause: "Two copies of a repository were joined, and one of them had missed a rollback. It could not be rolled back as well, \
+                usually because it has taken new backups.",
+        effects: "Indexes, snapshots or keys that the rollback had removed are back. If a hijacked device has stored them, restores can \
+                  fail. The trash does not expire until the alert is acknowledged.",
+        remedy: &[
+            Step::manual("On the device, check the repository. If that passes, and you trust all its snapshots, acknowledge the alert.")
+                .with("restic check"),
+            Step::manual("Otherwise repeat the rollback, to the time in the alert. That also moves all later backups to the trash.")
+                .with("bursar archive rollback ARCHIVE --to TIME"),
+        ],
+        ..INCIDENT
+    },
 }

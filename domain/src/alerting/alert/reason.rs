@@ -105,6 +105,7 @@ reasons! {
     HomeReturned = "home_returned" => "homes have returned after their mirrors took over",
     Overridden = "overridden" => "a delay or a restore point was cut short",
     LockTurnedOff = "lock_turned_off" => "a user has turned the lock off",
+    CopiesJoined = "copies_joined" => "a copy that had missed the rollback was joined with one that had it",
 }
 
 impl Reason {

@@ -19,6 +19,7 @@ pub enum Cause<'s> {
     Healing(Healing),
     MassDeletion,
     DataVanished,
+    RollbackUndone,
 
     ServerOffline(ServerId, Standby),
     StorePointOffline(StorePointId, Standby),
@@ -76,9 +77,12 @@ impl Standby {
 impl Cause<'_> {
     pub const fn grade(self) -> Grade {
         match self {
-            Self::ArchiveLost { .. } | Self::Damage(_) | Self::Healing(_) | Self::MassDeletion | Self::DataVanished => {
-                Grade::Damaged
-            }
+            Self::ArchiveLost { .. }
+            | Self::Damage(_)
+            | Self::Healing(_)
+            | Self::MassDeletion
+            | Self::DataVanished
+            | Self::RollbackUndone => Grade::Damaged,
             Self::ServerOffline(..)
             | Self::StorePointOffline(..)
             | Self::StorePointFull(_)
@@ -110,6 +114,7 @@ impl Cause<'_> {
             Self::Healing(_) => "objects_lost",
             Self::MassDeletion => "mass_deletion",
             Self::DataVanished => "snapshots_vanished",
+            Self::RollbackUndone => "rollback_undone",
             Self::ServerOffline(..) => "server_offline",
             Self::StorePointOffline(..) => "store_point_offline",
             Self::StorePointFull(_) => "store_point_full",
@@ -164,7 +169,7 @@ impl Cause<'_> {
                 )
             }
             Self::Damage(_) => format!("A mirror repairs damaged objects by itself. If the damage stays: {alert}"),
-            Self::Healing(_) | Self::MassDeletion | Self::DataVanished => alert,
+            Self::Healing(_) | Self::MassDeletion | Self::DataVanished | Self::RollbackUndone => alert,
             Self::ServerOffline(_, standby) => {
                 format!(
                     "Start the server: `bursar doctor --dir DIRECTORY` on its machine shows what it lacks.{}",
@@ -229,6 +234,7 @@ impl fmt::Display for Cause<'_> {
             Self::Healing(healing) => healing.fmt(f),
             Self::MassDeletion => f.write_str("most of its backups, or the last key, were deleted"),
             Self::DataVanished => f.write_str("backup data has vanished from its server"),
+            Self::RollbackUndone => f.write_str("a join of two copies has undone a rollback"),
             Self::ServerOffline(server, standby) => write!(f, "{server} is offline{}", standby.clause()),
             Self::StorePointOffline(store_point, standby) => write!(f, "{store_point:#} is offline{}", standby.clause()),
             Self::StorePointFull(store_point) => write!(f, "{store_point:#} is full"),

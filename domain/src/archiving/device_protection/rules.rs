@@ -48,6 +48,9 @@ fn damaged<'s>(state: &State, archive: &'s Archive) -> Option<Cause<'s>> {
     if archive.repository.as_ref()?.trash.is_held {
         return Some(Cause::MassDeletion);
     }
+    if repository::has_undone_rollback(state, archive) {
+        return Some(Cause::RollbackUndone);
+    }
     repository::has_lost_changes(state, archive).then_some(Cause::DataVanished)
 }
 

@@ -16,8 +16,8 @@ use crate::{
 };
 
 use super::{
-    BackupPolicy, Event, Repository, correction, emit, find, has_lost_changes, refresh_terms, reissue_terms, restore_points,
-    terms,
+    BackupPolicy, Event, Repository, correction, emit, find, has_lost_changes, has_undone_rollback, refresh_terms, reissue_terms,
+    restore_points, terms,
 };
 
 /// The repositories that [`archive::Command::Review`] would change at `now`.
@@ -76,7 +76,8 @@ fn may_expire(state: &State, archive: &Archive, repository: &Repository) -> bool
     };
     // The snapshots that it lacks can need packs in its trash.
     let lacks_snapshots = mirror::failback::running_from(state, archive).is_some() || has_lost_changes(state, archive);
-    let is_needed = repository.trash.is_held || repository.rollback.is_some() || is_needed_by_source() || lacks_snapshots;
+    let may_roll_back = repository.rollback.is_some() || has_undone_rollback(state, archive);
+    let is_needed = repository.trash.is_held || may_roll_back || is_needed_by_source() || lacks_snapshots;
     archive.status.is_stored() && !is_needed
 }
 

@@ -56,6 +56,9 @@ pub struct Usage {
     /// The ID of the credential that has made the last backup, if that is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_credential: Option<u32>,
+    /// The target of the earliest rollback that a join of two copies has undone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub undone_rollback: Option<Timestamp>,
 }
 
 /// `restic tag` and `restic rewrite --forget` store a snapshot, and then delete the one that it replaces. So a snapshot counts as a
@@ -120,6 +123,7 @@ impl Usage {
         gap_until: None,
         doubt: None,
         backup_credential: None,
+        undone_rollback: None,
     };
 
     /// What a ledger below feature level 7 can take.
@@ -133,6 +137,7 @@ impl Usage {
             gap_until: None,
             doubt: None,
             backup_credential: None,
+            undone_rollback: None,
             ..self
         }
     }
@@ -144,6 +149,7 @@ impl Usage {
             || self.gap_until.is_some()
             || self.doubt.is_some()
             || self.backup_credential.is_some()
+            || self.undone_rollback.is_some()
     }
 
     pub(super) fn last_backup(&self) -> Option<Timestamp> {
@@ -173,6 +179,10 @@ pub(crate) fn record_usage(draft: &mut Draft<'_>, id: ArchiveId, mut usage: Usag
     if !usage.has_other_backup_than(&former) {
         usage.backup_credential = usage.backup_credential.or(former.backup_credential);
     }
+    // Its source has the alert. After a promotion in place, the next report raises it here.
+    if archive.is_mirror() {
+        usage.undone_rollback = None;
+    }
     // A rollback can have undone a mass deletion before its report. An acceptance must cover it all the same.
     let new_deletion = usage.last_deletion.max(usage.mass_deletion).filter(|time| *time > trash.last_deletion());
     let batch = new_deletion.map(|time| Batch::new(state, archive, time, now));
@@ -192,6 +202,15 @@ pub(crate) fn record_usage(draft: &mut Draft<'_>, id: ArchiveId, mut usage: Usag
     if let Some(detail) = loss {
         alert::raise_incident(draft, Kind::SnapshotsVanished, id.into(), Reason::NotDeleted, &detail);
     }
+    if let Some(target) = usage.undone_rollback.filter(|target| Some(*target) != former.undone_rollback) {
+        let detail = format!("it had returned the repository to {target:#}");
+        alert::raise_incident(draft, Kind::RollbackUndone, id.into(), Reason::CopiesJoined, &detail);
+    }
+}
+
+/// Whether a join has undone a rollback, and no operator has acknowledged that yet.
+pub(crate) fn has_undone_rollback(state: &State, archive: &Archive) -> bool {
+    alert::is_firing(state, Kind::RollbackUndone, archive.id.into())
 }
 
 /// Whether the home has lost changes that it had reported, and no operator has acknowledged that yet.

@@ -250,6 +250,27 @@ fn no_trash_expires_until_lost_changes_are_acknowledged() {
 }
 
 #[test]
+fn undone_rollback_is_reported_once_and_holds_the_trash() {
+    let mut fleet = with_mirror(three_snapshots());
+    let mirror = fleet.mirror_of(ARCHIVE);
+    let deleted = Timestamp(3_500);
+    let joined = Usage { last_deletion: Some(deleted), undone_rollback: Some(Timestamp(2_000)), ..usage(3, 3_000) };
+    fleet.report_usage(ARCHIVE, joined);
+    fleet.report_usage(mirror, joined);
+    fleet.wait_ms(400 * DAY_MS);
+    fleet.settle();
+    assert_eq!([ARCHIVE, mirror].map(|id| firing(&fleet, Kind::RollbackUndone, id)), [Some(Reason::CopiesJoined), None]);
+    assert_eq!(fleet.repository(ARCHIVE).trash.horizon, Timestamp(0));
+
+    let alerts = vec![fleet.state().alerts().find(&(Kind::RollbackUndone, ARCHIVE.into())).expect("the alert").id];
+    fleet.run(ADMINISTRATOR, alert::Command::Acknowledge { alerts, note: String::new(), unnoted_only: false });
+    fleet.report_usage(ARCHIVE, Usage { snapshots: 4, last_snapshot: Some(Timestamp(4_000)), ..joined });
+    fleet.settle();
+    assert_eq!(firing(&fleet, Kind::RollbackUndone, ARCHIVE), None);
+    assert_eq!(fleet.repository(ARCHIVE).trash.horizon, deleted);
+}
+
+#[test]
 fn newest_snapshot_vanishes_after_the_trash_was_emptied() {
     let mut fleet = three_snapshots();
     fleet.report_usage(ARCHIVE, Usage { last_deletion: Some(Timestamp(3_500)), trash_bytes: 10, ..usage(3, 3_000) });

@@ -61,6 +61,9 @@ fn has_cause(kind: Kind, plan: &Plan) -> bool {
         Kind::UnknownCopies | Kind::MergeFailed => has_emergency || has_sequel(loses_disk),
         Kind::BackupsLost | Kind::PromotionNeeded => has_sequel(loses_disk),
         Kind::SnapshotsVanished => has_sequel(|sequel| matches!(sequel, Sequel::OlderDisk { .. })),
+        Kind::RollbackUndone => {
+            plan.has_repositories() && (has_emergency || has_sequel(loses_disk) || plan.sequels.contains(&Sequel::LostSite))
+        }
         Kind::FailbackNeeded => plan.sequels.contains(&Sequel::LostSite),
         Kind::SetupSecretIssued => has_sequel(|sequel| matches!(sequel, Sequel::NewSetupSecret { .. })),
         Kind::IdentityProviderFailing => has_sequel(|sequel| matches!(sequel, Sequel::SingleSignOn { .. })),

@@ -93,6 +93,8 @@ impl Production {
             "archive_damaged" => archive.damage.is_some(),
             "objects_lost" => backups.exemptions.has_damage(model.device) || backups.exemptions.excuse_home(model.device),
             "archive_lost" | "snapshots_vanished" => backups.exemptions.excuse_home(model.device),
+            // `alerts-explained` asks for the fault that has split the copies.
+            "rollback_undone" => !model.rollbacks.is_empty(),
             "mass_deletion" => model.snapshots.values().any(|snapshot| snapshot.forgotten.is_some()),
             // A server that is cut off from the authority keeps serving.
             "server_offline" => is_cut_off(archive.home.server),

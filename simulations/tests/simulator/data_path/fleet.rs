@@ -15,12 +15,12 @@ use bursar_domain::{
     archive::{CopyId, DAY_MS, Damage, Location},
     archive_move::{Progress, Route, digest_with_damage},
     mirror::{Link, Pairing, Role},
-    repository::{Acceptance, Access, Correction, Credential, ExpiryRules, RestorePolicy, Rollback, Terms},
+    repository::{Acceptance, Access, Correction, Credential, ExpiryRules, RestorePolicy, Rollback, Terms, Usage},
     server::{Addresses, Ports},
     store_point::Quota,
     text::Address,
 };
-use bursar_protocol::{Comparison, MergeTerms};
+use bursar_protocol::{ArchiveRefusal, Comparison, MergeTerms};
 use tokio::time::{Instant, sleep_until};
 
 use super::{
@@ -348,6 +348,10 @@ impl Fleet {
             }
         }
         Ok(())
+    }
+
+    pub async fn usage(&self) -> Result<Usage, ArchiveRefusal> {
+        self.machine(Side::Home).process.store.usage(&self.terms(Side::Home)).await
     }
 
     pub async fn scrub(&self, side: Side) -> Attempt<Option<Damage>> {

@@ -53,6 +53,8 @@ struct Run {
     merged_trash: BTreeMap<Moment, Objects>,
     /// A second result that the current step may have.
     alternative: Option<Model>,
+    /// Whether a merge has joined two copies that both had changes.
+    has_joined: bool,
 }
 
 struct Mirror {
@@ -103,6 +105,7 @@ impl Run {
             left_open: Objects::NONE,
             merged_trash: BTreeMap::new(),
             alternative: None,
+            has_joined: false,
         }
     }
 
@@ -376,6 +379,7 @@ impl Run {
             }
             return self.model.catch_up_with(&former.model);
         }
+        self.has_joined = true;
         let mut other = former.model.clone();
         other.repeat_rollbacks_of(&self.model);
         if !former.has_new_objects {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bursar_domain::{Timestamp, archive::DAY_MS, repository::Usage};
 use bursar_protocol::ObjectKind;
 
-use crate::state::{Catalogue, Expiry, MassDeletions, Object};
+use crate::state::{Catalogue, Expiry, MassDeletions, Object, Rollback};
 
 /// A mass deletion takes the snapshots of more than this many times the days that it leaves.
 const DAYS_FACTOR: usize = 2;
@@ -40,7 +40,17 @@ impl Catalogue {
             gap_until: None,
             doubt: None,
             backup_credential: None,
+            undone_rollback: None,
         }
+    }
+
+    /// Whether an object is visible that the rollback should have hidden. Only a join of two copies leads to that. Packs do not
+    /// count: restic ignores one that no index names.
+    pub(crate) fn has_undone(&self, Rollback { at, to }: Rollback) -> bool {
+        let kinds = [ObjectKind::Config, ObjectKind::Keys, ObjectKind::Index, ObjectKind::Snapshots];
+        let has_outlasted = |object: &Object<'_>| object.arrived() < at && object.is_visible(Some(at));
+        let mut outlasting = kinds.into_iter().flat_map(|kind| self.visible(kind)).filter(has_outlasted);
+        outlasting.any(|object| self.find(object.key(), Some(to)).is_none())
     }
 
     /// The bytes that have arrived for the snapshot with this time.

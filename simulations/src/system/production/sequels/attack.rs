@@ -188,6 +188,7 @@ impl Operator<'_> {
         for copy in self.copies_of(victim).await {
             let _refused_unless_it_is_held = self.act(&format!("archives/{}/accept-deletions", copy.id)).await;
         }
+        let _repeated_later = self.post("alerts/acknowledge", json!({ "filter": "kind=rollback_undone" })).await;
     }
 
     async fn copies_of(&self, victim: &Victim) -> Vec<Archive> {

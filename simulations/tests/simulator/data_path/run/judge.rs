@@ -21,6 +21,7 @@ impl Run {
         }
         self.compare_points(entry.step, open).await?;
         self.check_refusals().await?;
+        self.check_rollbacks().await?;
         self.lost_objects()?;
         match entry.step {
             Step::Restore => self.restore().await,
@@ -73,6 +74,16 @@ impl Run {
             }
         }
         Ok(())
+    }
+
+    async fn check_rollbacks(&self) -> Verdict {
+        if self.has_joined || self.model.rollbacks.is_empty() {
+            return Ok(());
+        }
+        match self.fleet.usage().await.map_err(|refusal| refusal.to_string())?.undone_rollback {
+            Some(target) => Err(format!("without a join, the home reports that the rollback to {target} is undone")),
+            None => Ok(()),
+        }
     }
 
     /// The needed objects of which no disk has the bytes.

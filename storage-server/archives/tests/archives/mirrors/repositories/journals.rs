@@ -348,6 +348,35 @@ async fn rollback_of_a_stale_home_hides_no_backup_of_its_successor() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn join_keeps_a_rollback_or_reports_it_as_undone() {
+    for has_new_backup in [false, true] {
+        let mut sites = with_journals().await;
+        let terms = terms(HOME, Access::Backup);
+        let target = sites.source.clock.now();
+        let garbage = put(&sites.source, Index, "garbage", 10).await;
+        mirror(&sites).await;
+        let earlier = sites.source.disk.snapshot();
+        let roll_back = async |home: &Server| home.disk.store.roll_back(&terms, target, home.clock.now()).await.unwrap();
+        let undone = async |home: &Server| home.disk.store.usage(&terms).await.unwrap().undone_rollback;
+        roll_back(&sites.source).await;
+        mirror(&sites).await;
+        sites.source.disk.roll_back(&earlier);
+        lose_duplicate_inventories(&mut sites.source);
+        if has_new_backup {
+            put(&sites.source, Snapshots, "new", 10).await;
+        }
+
+        mirror(&sites).await;
+        sites.source.restart();
+
+        assert_eq!(listed(&sites.source).await.contains(&garbage), has_new_backup);
+        assert_eq!(undone(&sites.source).await, has_new_backup.then_some(target));
+        roll_back(&sites.source).await;
+        assert_eq!(undone(&sites.source).await, None);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn mirror_that_lags_during_the_upgrade_brings_nothing_back() {
     let sites = repositories().await;
     let mut packs = Vec::new();
@@ -407,8 +436,7 @@ async fn full_disks_take_deletions_and_the_expiry() {
     source.disk.mirror_faults.set(Fault::WritesFail(ENOSPC));
     assert_eq!(empty_trash(&source).await, 1);
 
-    source.disk.faults.set(Fault::None);
-    source.disk.mirror_faults.set(Fault::None);
+    source.disk.set_faults_of_both(Fault::None);
     let index = put(&source, Index, "index", 10).await;
     source.restart();
 
@@ -455,13 +483,36 @@ async fn lock_whose_removal_has_failed_does_not_return() {
     }
 }
 
+/// Returns the lock of the prune, and a pack that the join has brought back.
+async fn join_during_a_prune(sites: &mut Sites) -> (ObjectKey, ObjectKey) {
+    let pack = put(&sites.source, Data, "pack", 10).await;
+    revert_whole_machine(sites, pack).await;
+    let lock = put(&sites.source, Locks, "prune", 10).await;
+    mirror(sites).await;
+    (lock, pack)
+}
+
+#[tokio::test(start_paused = true)]
+async fn prune_from_before_a_join_is_refused_after_a_restart() {
+    for loses_marker in [false, true] {
+        let mut sites = with_journals().await;
+        let (lock, pack) = join_during_a_prune(&mut sites).await;
+        if loses_marker {
+            sites.source.disk.remove(&file(&format!("locks.{}.1", Hash::ZERO)));
+        }
+
+        sites.source.restart();
+        sites.source.mirrors.repair(HOME.copy).await.unwrap();
+
+        assert_eq!(sites.source.damage().await, None);
+        assert_only_the_next_prune_deletes(&sites.source, lock, pack).await;
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn prune_from_before_a_join_is_refused_after_a_move() {
     let mut sites = with_journals().await;
-    let pack = put(&sites.source, Data, "pack", 10).await;
-    revert_whole_machine(&mut sites, pack).await;
-    let lock = put(&sites.source, Locks, "prune", 10).await;
-    mirror(&sites).await;
+    let (lock, pack) = join_during_a_prune(&mut sites).await;
 
     let home = sites.source.start_other(ROUTE.to).await;
     sites.source.copy_to(&home.disk.store, ROUTE, |_| {}).await.unwrap();
