@@ -162,6 +162,10 @@ impl Invariants {
         observers: Observers<'_>,
         fault_context: &dyn FaultContext,
     ) -> Result<(), InvariantViolation> {
+        if let Some(backups) = observers.backups {
+            // The exemptions for disks know the homes of this state, not yet those of the new records.
+            self.damage_reports.check_new(self.journals.state(), backups)?;
+        }
         // Votes and leaders come first, so that a violation is reported before its consequences.
         let election_events = election_events::take_from(fleet);
         self.votes.check_new(fleet, &election_events)?;
@@ -193,7 +197,6 @@ impl Invariants {
             archives::check_responses(backups)?;
             // A pass soon ends what is wrong in a mirror.
             mirrors::check_validity(self.journals.state(), fleet, backups)?;
-            self.damage_reports.check_new(self.journals.state(), backups)?;
             if self.checks.is_multiple_of(DISKS_EVERY) {
                 self.check_disks(fleet, backups)?;
             }

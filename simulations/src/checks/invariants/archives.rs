@@ -65,10 +65,11 @@ fn check_homes(state: &State, fleet: &Fleet, backups: &Backups, expected: &Expec
     let copies = LazyCell::new(|| objects_on(fleet, state.store_points().iter().map(|row| &**row)));
     let files = || copies.iter().flat_map(|objects| objects.iter());
     let on_any_disk = LazyCell::new(|| expected.intact(files()));
-    // A drain leaves out what its source cannot read, and must report that.
+    // A drain leaves out what its source cannot read, and must report that. A later rollback can require what was in the trash.
+    let was_rolled_back = expected.repository.is_some_and(|repository| !repository.rollbacks.is_empty());
     let is_left_out = |key: &Key| {
         homes.iter().any(|home| home.is_damage_reported && !home.has_file(key))
-            && expected.intact(files().filter(|object| object.is_visible)).contains(key)
+            && expected.intact(files().filter(|object| object.is_visible || was_rolled_back)).contains(key)
     };
     let is_excused = |key: &Key| {
         on_any_disk.contains(key)
