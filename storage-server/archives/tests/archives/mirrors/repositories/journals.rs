@@ -356,7 +356,10 @@ async fn join_keeps_a_rollback_or_reports_it_as_undone() {
         let garbage = put(&sites.source, Index, "garbage", 10).await;
         mirror(&sites).await;
         let earlier = sites.source.disk.snapshot();
-        let roll_back = async |home: &Server| home.disk.store.roll_back(&terms, target, home.clock.now()).await.unwrap();
+        let roll_back = async |home: &Server| {
+            tokio::time::advance(Duration::from_secs(1)).await;
+            home.disk.store.roll_back(&terms, target, home.clock.now()).await.unwrap();
+        };
         let undone = async |home: &Server| home.disk.store.usage(&terms).await.unwrap().undone_rollback;
         roll_back(&sites.source).await;
         mirror(&sites).await;
