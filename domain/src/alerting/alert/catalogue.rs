@@ -827,7 +827,7 @@ catalogue! {
         remedy: &[
             Step::manual("On the device, check the repository. If that passes, and you trust all its snapshots, acknowledge the alert.")
                 .with("restic check"),
-            Step::manual("Otherwise repeat the rollback, to the time in the alert. That also moves all later backups to the trash.")
+            Step::manual("Otherwise, first repeat the rollback to the time in the alert. That also moves all later backups to the trash.")
                 .with("bursar archive rollback ARCHIVE --to TIME"),
         ],
         ..INCIDENT

@@ -56,7 +56,7 @@ pub struct Usage {
     /// The ID of the credential that has made the last backup, if that is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_credential: Option<u32>,
-    /// The target of the earliest rollback that a join of two copies has undone.
+    /// The target of the latest rollback that a join of two copies has undone. An earlier one can stay undone, as an operator has decided.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undone_rollback: Option<Timestamp>,
 }

@@ -74,9 +74,9 @@ impl ArchiveStore {
             let doubt = copy.session.rewrites.doubt(usage.last_snapshot);
             let received_bytes = doubt.map_or(usage.received_bytes, |doubt| copy.catalogue().received_with(doubt.last_backup));
             let rollbacks = copy.state().history().into_iter().flat_map(|history| &history.rollbacks);
-            let undone = rollbacks.filter(|rollback| copy.catalogue().has_undone(**rollback));
+            let undone = rollbacks.rev().find(|rollback| copy.catalogue().has_undone(**rollback));
             Usage {
-                undone_rollback: undone.map(|rollback| rollback.to).min(),
+                undone_rollback: undone.map(|rollback| rollback.to),
                 head: copy.durable_head(),
                 gap_until,
                 doubt,

@@ -347,36 +347,55 @@ async fn rollback_of_a_stale_home_hides_no_backup_of_its_successor() {
     assert_eq!(listed(source).await, [pack, snapshot]);
 }
 
-#[tokio::test(start_paused = true)]
-async fn join_keeps_a_rollback_or_reports_it_as_undone() {
-    for has_new_backup in [false, true] {
-        let mut sites = with_journals().await;
-        let terms = terms(HOME, Access::Backup);
-        let target = sites.source.clock.now();
-        let garbage = put(&sites.source, Index, "garbage", 10).await;
-        mirror(&sites).await;
-        let earlier = sites.source.disk.snapshot();
-        let roll_back = async |home: &Server| {
-            tokio::time::advance(Duration::from_secs(1)).await;
-            home.disk.store.roll_back(&terms, target, home.clock.now()).await.unwrap();
-        };
-        let undone = async |home: &Server| home.disk.store.usage(&terms).await.unwrap().undone_rollback;
-        roll_back(&sites.source).await;
-        mirror(&sites).await;
-        sites.source.disk.roll_back(&earlier);
-        lose_duplicate_inventories(&mut sites.source);
-        if has_new_backup {
-            put(&sites.source, Snapshots, "new", 10).await;
-        }
+async fn roll_back(home: &Server, to: Timestamp) {
+    tokio::time::advance(Duration::from_secs(1)).await;
+    home.disk.store.roll_back(&terms(HOME, Access::Backup), to, home.clock.now()).await.unwrap();
+}
 
+async fn undone_rollback(home: &Server) -> Option<Timestamp> {
+    home.disk.store.usage(&terms(HOME, Access::Backup)).await.unwrap().undone_rollback
+}
+
+/// The home returns to the state before the rollback of an index. Only the mirror has that rollback. Returns its target.
+async fn lose_a_rollback(sites: &mut Sites, index: &str) -> Timestamp {
+    let target = sites.source.clock.now();
+    put(&sites.source, Index, index, 10).await;
+    mirror(sites).await;
+    let earlier = sites.source.disk.snapshot();
+    roll_back(&sites.source, target).await;
+    mirror(sites).await;
+    sites.source.disk.roll_back(&earlier);
+    lose_duplicate_inventories(&mut sites.source);
+    target
+}
+
+#[tokio::test(start_paused = true)]
+async fn home_without_new_backups_takes_a_rollback_from_its_mirror() {
+    let mut sites = with_journals().await;
+    lose_a_rollback(&mut sites, "garbage").await;
+
+    mirror(&sites).await;
+
+    assert_eq!(listed(&sites.source).await, []);
+    assert_eq!(undone_rollback(&sites.source).await, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn home_reports_each_rollback_that_a_join_has_undone() {
+    let mut sites = with_journals().await;
+    let mut targets = Vec::new();
+    for name in ["first", "second"] {
+        let target = lose_a_rollback(&mut sites, name).await;
+        put(&sites.source, Snapshots, name, 10).await;
         mirror(&sites).await;
         sites.source.restart();
-
-        assert_eq!(listed(&sites.source).await.contains(&garbage), has_new_backup);
-        assert_eq!(undone(&sites.source).await, has_new_backup.then_some(target));
-        roll_back(&sites.source).await;
-        assert_eq!(undone(&sites.source).await, None);
+        assert_eq!(undone_rollback(&sites.source).await, Some(target));
+        targets.push(target);
     }
+
+    roll_back(&sites.source, targets[0]).await;
+
+    assert_eq!(undone_rollback(&sites.source).await, None);
 }
 
 #[tokio::test(start_paused = true)]
