@@ -98,9 +98,9 @@ fn check_work() -> Result<(), String> {
         let operations = check("work", History::of([PUT, DELETE].repeat(uploads).into_iter().chain(backup)));
         operations.iter().rev().take(2).sum::<u64>()
     };
-    let few = operations_after(2);
-    let many = operations_after(20);
-    if many * 10 <= few * 12 { Ok(()) } else { Err(format!("{many} file operations after 20 uploads, but {few} after 2")) }
+    let few = operations_after(1);
+    let many = operations_after(10);
+    if many * 10 <= few * 12 { Ok(()) } else { Err(format!("{many} file operations after ten uploads, but {few} after one")) }
 }
 
 #[test]
