@@ -55,7 +55,8 @@ impl Vault {
     }
 
     pub async fn mirror_status(&self, archive: u64) -> ArchiveMirror {
-        read::<Archive>(&self.client, &format!("archives/{archive}")).await.mirror.expect("the archive is mirrored")
+        let archive: Archive = read(&self.client, &format!("archives/{archive}")).await;
+        archive.mirror.clone().unwrap_or_else(|| panic!("the archive is not mirrored: {archive:?}"))
     }
 
     pub async fn is_in_sync(&self, archive: u64) -> bool {

@@ -106,7 +106,8 @@ async fn from_713f71b() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the released program: run `scripts/test-released 713f71b`"]
 async fn from_713f71b_with_a_move_and_a_lagging_mirror() {
-    let mut vault = Vault::new(released_fleet(), 2, 1).await;
+    let mut vault = Vault::in_first_destination(released_fleet(), 2, 1).await;
+    vault.run("destination edit id:1 --name vault");
     let mut offsite = StorageServer::new(&vault.fleet, "offsite-1");
     offsite.start();
     vault.add_offsite(offsite, 1).await;

@@ -101,7 +101,7 @@ function Test-Repository { Invoke-Restic cat config *>$null; $LASTEXITCODE -eq 0
 
 function New-Repository {
     Invoke-Restic init >$null
-    if ($LASTEXITCODE -ne 0) { Fail 'cannot open or create the repository, see above. If it exists already, the password is wrong. Set RESTIC_PASSWORD to its password or its recovery key, and try again' }
+    if ($LASTEXITCODE -ne 0) { Fail 'cannot open or create the repository, see above. If it exists already, the password is wrong. Set RESTIC_PASSWORD_FILE to the file of its recovery key, or RESTIC_PASSWORD to its password, and try again' }
     Say 'created the repository'
 }
 
@@ -152,7 +152,7 @@ function Start-Backup {
         if ($onWindows -and (Test-Administrator)) { $options += '--use-fs-snapshot' }
 
         Invoke-Restic unlock >$null
-        if ($LASTEXITCODE -ne 0) { Fail 'cannot open the repository. If the password is wrong, set RESTIC_PASSWORD to the recovery key, and run backup.ps1 init' }
+        if ($LASTEXITCODE -ne 0) { Fail 'cannot open the repository, see above. If the server has refused it, an operator sees the cause with: bursar device show. If the password is wrong, set RESTIC_PASSWORD to the recovery key, and run backup.ps1 init' }
         Invoke-Restic backup @options
         if ($LASTEXITCODE -notin 0, 3) { Fail 'the backup has failed' }
         if ($LASTEXITCODE -eq 3 -or $missing) { Say 'warning: the backup lacks some files, so all older ones are kept'; exit 3 }

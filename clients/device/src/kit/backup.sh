@@ -111,7 +111,7 @@ opens() { run_briefly cat config >/dev/null 2>&1; }
 
 create_repository() {
     run_briefly init >/dev/null ||
-        fail "cannot open or create the repository, see above. If it exists already, the password is wrong. Set RESTIC_PASSWORD to its password or its recovery key, and try again"
+        fail "cannot open or create the repository, see above. If it exists already, the password is wrong. Set RESTIC_PASSWORD_FILE to the file of its recovery key, or RESTIC_PASSWORD to its password, and try again"
     say "created the repository"
 }
 
@@ -168,7 +168,7 @@ END
     [ ! -f "$kit/excludes.txt" ] || set -- "$@" --exclude-file "$kit/excludes.txt"
 
     # Removes only the locks of processes that have ended.
-    run_limited unlock >/dev/null || fail "cannot open the repository. If the password is wrong, set RESTIC_PASSWORD to the recovery key, and run $kit/backup.sh init"
+    run_limited unlock >/dev/null || fail "cannot open the repository, see above. If the server has refused it, an operator sees the cause with: bursar device show. If the password is wrong, set RESTIC_PASSWORD to the recovery key, and run $kit/backup.sh init"
     if [ $result -eq 0 ]; then coverage=all-paths; else coverage=paths-missing; fi
     run_limited backup --tag $tag --tag $coverage --exclude-caches "$@" || result=$?
     case $result in

@@ -147,7 +147,7 @@ fn next_steps(session: &mut Session<'_>, promoted: &[Archive]) -> Result<(), Fai
         return Ok(());
     }
     if repositories.iter().any(|archive| archive.mirror.is_some()) {
-        session.console.eprintln("Prunes are refused until the former store point is online again, or is abandoned.")?;
+        session.console.eprintln("Prunes are refused while the former store point is neither online nor abandoned.")?;
     }
     let can_write = |archive: &&Archive| {
         archive.repository.iter().flat_map(|repository| &repository.credentials).any(|it| it.access != CredentialAccess::Restore)
@@ -155,7 +155,7 @@ fn next_steps(session: &mut Session<'_>, promoted: &[Archive]) -> Result<(), Fai
     let (kept, repositories): (Vec<_>, Vec<_>) = repositories.into_iter().partition(can_write);
     if !kept.is_empty() {
         session.console.eprintln(
-            "The credentials stay valid. The alert `devices_locked_out` lists the devices that cannot back up yet, with the remedy.",
+            "The devices keep their credentials. The alert `devices_locked_out` lists the devices that cannot back up yet, with the remedy.",
         )?;
         session.console.eprintln(&format!("next: bursar archive list --filter locked_out=on{}", session.connection))?;
     }

@@ -96,9 +96,14 @@ impl Rollback {
         }
         session.show_one(&after)?;
         let (device, destination) = (after.device, after.destination);
-        session
-            .console
-            .eprintln(&format!("next: bursar credential add id:{device} --destination id:{destination} --out DIRECTORY"))
+        let mut next = format!("next: bursar credential add id:{device} --destination id:{destination} --out DIRECTORY");
+        if after.repository.is_some_and(|repository| repository.trash_held) {
+            session
+                .console
+                .eprintln("Check the snapshots, and run `bursar archive accept-deletions` before the device can write again.")?;
+            next.push_str(" --access restore");
+        }
+        session.console.eprintln(&next)
     }
 }
 

@@ -51,10 +51,10 @@ impl PromoteAll {
         let list = format!("{} --filter {filter}", Archive::LIST);
         if self.dry_run {
             session.console.eprintln("dry run, nothing was changed")?;
-            session.show(&json!({ "items": plans, "refused": refusals }), || plan_text(&plans, request))?;
+            session.show(&json!({ "items": plans, "refused": refusals }), || plan_text(&plans, &refusals, request))?;
             return outcome(refusals, "cannot be promoted", list);
         }
-        plan_text(&plans, request).lines().try_for_each(|line| session.console.eprintln(line))?;
+        plan_text(&plans, &refusals, request).lines().try_for_each(|line| session.console.eprintln(line))?;
         if !self.yes && !plans.is_empty() {
             refusals.iter().try_for_each(|refusal| session.console.eprintln(&format!("skipping {}", refusal.detail)))?;
             let what = format!("Give up the homes of {}, and promote the mirrors", counted(plans.len() as u64, "archive"));
@@ -117,7 +117,10 @@ async fn preview(session: &Session<'_>, archives: Vec<Archive>, request: Promote
     Ok(previews)
 }
 
-fn plan_text(plans: &[&PromotionPlan], request: Promote) -> String {
+fn plan_text(plans: &[&PromotionPlan], refusals: &[Refusal], request: Promote) -> String {
+    if plans.is_empty() && !refusals.is_empty() {
+        return "No archive can be promoted yet.".to_owned();
+    }
     if plans.is_empty() {
         return "There is no archive to promote: no home is reported as lost. A lost disk or server is noticed after some seconds.".to_owned();
     }
