@@ -134,8 +134,11 @@ async fn from_713f71b_with_a_move_and_a_lagging_mirror() {
     bursar_testing::until_with_backoff(Duration::from_secs(600), "the move ends", has_ended).await;
     vault.mirror("--mirror-rate unlimited");
     vault.until_stage(id, MoveStage::Cleaned).await;
-    let [home, mirror] = vault.until_mirrored(1).await;
-    assert!(!trash_of(&home).is_empty() && trash_of(&home) == trash_of(&mirror));
+    // Only the release has added the time of their deletion to the names of files.
+    let upload = |file: &String| Vec::from_iter(file.split('.').take(4)).join(".");
+    let [of_home, of_mirror] = vault.until_mirrored(1).await.map(|copy| Vec::from_iter(trash_of(&copy).iter().map(upload)));
+    assert!(of_home.iter().any(|file| file.contains(&first)), "{of_home:?}");
+    assert_eq!(of_home, of_mirror);
     laptop.assert_restores("laptop");
     laptop.roll_back(&format!("--to-snapshot {first}")).await;
     assert_eq!(laptop.snapshots(), [first].into());
