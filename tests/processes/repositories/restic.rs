@@ -75,8 +75,10 @@ async fn rollback_undoes_the_work_of_a_hijacked_device() {
     for command in ["accept-deletions laptop", "empty-trash laptop", "quota laptop 1GB"] {
         laptop.shell.output_of(&format!("bursar archive {command} --dry-run"));
     }
-    let shown = laptop.shell.output_of(&format!("bursar archive rollback laptop --to {} --yes --wait", before.trim()));
-    assert!(shown.lines().any(|line| line.split_whitespace().eq(["snapshots", "1"])), "{shown}");
+    let output = laptop.shell.run(&format!("bursar archive rollback laptop --to {} --yes --wait", before.trim()));
+    let shown = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success() && shown.lines().any(|line| line.split_whitespace().eq(["snapshots", "1"])), "{output:?}");
+    assert!(stderr_of(&output).ends_with("--access restore\n"), "the device must not write before the acceptance: {output:?}");
     assert_eq!(laptop.raw("laptop").send("GET", "config", "").await.status, 401, "the credential is revoked");
     laptop.shell.output_of("bursar credential add laptop --out renewed");
     laptop.until_in_force().await;

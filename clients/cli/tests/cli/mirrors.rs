@@ -147,6 +147,17 @@ async fn promotion_names_the_loss_and_waits_for_the_terms() {
 }
 
 #[tokio::test]
+async fn bulk_promotion_does_not_deny_a_loss_that_it_cannot_promote() {
+    let harness = Harness::start()
+        .await
+        .expect(VAULT, 200, page(vec![destination()]))
+        .expect("GET /api/v1/archives?filter=destination%3D3&limit=1000", 200, page(vec![lost(4)]))
+        .expect_problem("POST /api/v1/archives/4/promote?dry_run=true", problem(409, "no_store_point"));
+    let result = harness.run("destination promote vault --dry-run").await;
+    assert_eq!((result.code, result.out.as_str()), (1, "No archive can be promoted yet.\n"), "{result:?}");
+}
+
+#[tokio::test]
 async fn bulk_promotion_confirms_once_and_survives_refusals() {
     let held = vec![
         with(archive(), json!({ "id": 1 })),
