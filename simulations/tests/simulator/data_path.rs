@@ -91,16 +91,17 @@ fn model_holds_with_a_fault_at_each_file_operation() {
     }
 }
 
-/// Compares a small backup with its pass after few and after many earlier uploads.
+/// Compares a small backup with its pass after few and after twice as many earlier uploads. Both copies have shards by then.
 fn check_work() -> Result<(), String> {
     let operations_after = |uploads: usize| {
-        let backup = [Step::Sync, Step::Put(Object::Snapshot, Client::Backup), Step::Sync];
-        let operations = check("work", History::of([PUT, DELETE].repeat(uploads).into_iter().chain(backup)));
-        operations.iter().rev().take(2).sum::<u64>()
+        let earlier = [[PUT, DELETE].repeat(uploads), vec![Step::Sync]].concat();
+        let backup = [Step::Put(Object::Snapshot, Client::Backup), Step::Sync];
+        let operations = check("work", History::of([&earlier[..], &backup].concat()));
+        operations[earlier.len()..][..backup.len()].iter().sum::<u64>()
     };
-    let few = operations_after(1);
-    let many = operations_after(10);
-    if many * 10 <= few * 12 { Ok(()) } else { Err(format!("{many} file operations after ten uploads, but {few} after one")) }
+    let few = operations_after(4);
+    let many = operations_after(8);
+    if many <= few { Ok(()) } else { Err(format!("{many} file operations after eight uploads, but {few} after four")) }
 }
 
 #[test]
