@@ -160,6 +160,9 @@ pub struct Repository {
     pub awaits_former_files: bool,
     #[serde(default, skip_serializing_if = "RestorePoints::is_default")]
     pub restore_points: RestorePoints,
+    /// See [`lockout::Cause::NeedsBackup`].
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub awaits_backup: bool,
 }
 
 /// A command of an operator on one repository.
@@ -331,6 +334,7 @@ impl Repository {
             measured_by: None,
             set_aside: Vec::new(),
             awaits_former_files: false,
+            awaits_backup: false,
             restore_points: RestorePoints::NONE,
         }
     }
@@ -495,7 +499,10 @@ fn apply(repository: &mut Repository, event: &Event, now: Timestamp) {
             }
             repository.files.insert(*credential, files.clone());
         }
-        Event::CredentialNeeded => repository.awaits_credential = true,
+        Event::CredentialNeeded => {
+            repository.awaits_credential = true;
+            repository.awaits_backup = true;
+        }
         Event::CredentialsSetAside { credentials } => repository.set_aside.extend_from_slice(credentials),
         Event::CredentialsReinstated { credentials } => repository.reinstate(credentials),
         Event::CredentialsRestricted { credentials, restriction } => {
@@ -542,14 +549,15 @@ fn apply(repository: &mut Repository, event: &Event, now: Timestamp) {
         Event::RestorePointsReported { kept } => repository.restore_points.kept = kept.clone(),
         Event::RestorePointsDue { at } => repository.restore_points.order_end(*at),
         Event::Measured { usage, batch } => {
-            if usage.has_other_backup_than(&repository.usage) {
-                repository.last_backup_at = usage.last_backup().map(|arrival| arrival.min(now));
-            }
             if usage.gap_until != repository.usage.gap_until {
                 trash.complete_from = trash.complete_from.max(usage.gap_until.min(Some(now)));
             }
-            repository.usage = *usage;
             batch.iter().for_each(|batch| trash.add(*batch));
+            if usage.has_other_backup_than(&repository.usage) {
+                repository.last_backup_at = usage.last_backup().map(|arrival| arrival.min(now));
+                repository.awaits_backup &= !lockout::is_backup_of_valid_credential(repository, usage);
+            }
+            repository.usage = *usage;
         }
         Event::OverdueChanged { overdue } => repository.overdue = *overdue,
         Event::TrashHeld => trash.is_held = true,

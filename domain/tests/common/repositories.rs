@@ -225,6 +225,7 @@ pub(super) fn repository() -> Repository {
         },
         files: Default::default(),
         awaits_credential: false,
+        awaits_backup: false,
         locks: Vec::new(),
         earlier_locks: Vec::new(),
         last_revocation: None,

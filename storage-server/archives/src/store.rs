@@ -248,7 +248,7 @@ impl ArchiveStore {
     #[doc(hidden)]
     pub async fn record_deletions(&self) {
         for copy in self.account(|accounts| accounts.with_unrecorded_deletions()) {
-            if let Err(error) = self.in_copy(copy, |copy| Ok(copy.record_deletions()?)).await {
+            if let Err(error) = self.in_copy(copy, |copy| Ok(copy.retry_deletions()?)).await {
                 debug!(%copy, %error, "cannot record deletions, retrying");
             }
         }

@@ -116,6 +116,11 @@ impl Laptop {
         self.until_served().await;
     }
 
+    /// The ledger may not have noticed a restart, and restic 0.14 does not repeat its first request.
+    pub async fn until_served(&self) {
+        until("the home serves again", async || self.run_at_once("restic cat config").is_success.then_some(())).await;
+    }
+
     /// With several files in one pack, so that a part of it can be saved.
     fn back_up_new_files(&self) {
         self.shell.output_of("for number in 1 2 3 4; do head -c 200000 /dev/urandom >files/$number; done");

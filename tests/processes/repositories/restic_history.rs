@@ -33,6 +33,10 @@ impl Laptop {
     /// Also replaces the credential.
     pub async fn roll_back(&self, target: &str) {
         self.shell.output_of(&format!("bursar archive rollback laptop {target} --yes --wait"));
+        self.replace_credential().await;
+    }
+
+    async fn replace_credential(&self) {
         self.shell.output_of("rm -r laptop && bursar credential add laptop --out laptop");
         self.until_in_force().await;
     }
@@ -136,7 +140,7 @@ async fn promoted_mirror_has_what_happened_while_it_was_offline() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn promoted_mirror_has_a_backup_that_was_rolled_back_while_it_was_offline() {
+async fn promoted_mirror_has_a_backup_that_it_got_only_as_trash() {
     let (mut laptop, _) = Laptop::mirrored(2).await;
     let first = laptop.snapshots().pop_first().expect("a snapshot");
     laptop.vault.offsite_server().kill();
@@ -206,8 +210,7 @@ async fn join_that_undoes_a_rollback_raises_an_alert() {
     laptop.vault.offsite_server().start();
     let promote = || laptop.shell.run("bursar archive promote laptop --yes --wait").status.success().then_some(());
     until("the mirror is promoted", async || promote()).await;
-    laptop.shell.output_of("rm -r laptop && bursar credential add laptop --out laptop");
-    laptop.until_in_force().await;
+    laptop.replace_credential().await;
     assert_eq!(laptop.raw("laptop").put("data", "of a new backup").await.1, 200);
 
     laptop.return_disk(lost).await;

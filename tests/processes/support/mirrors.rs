@@ -29,10 +29,14 @@ impl Vault {
     /// `servers` with a store point each, and then one in the destination `offsite`. Nothing is mirrored yet.
     pub async fn with_offsite(servers: usize, offsite_store_points: usize) -> Self {
         let mut vault = Self::new(Fleet::single_node_with_window(detection_window_ms()).await, servers, 1).await;
-        let mut server = StorageServer::new(&vault.fleet, "offsite-1");
-        server.start();
-        vault.add_offsite(server, offsite_store_points).await;
+        vault.start_offsite(offsite_store_points).await;
         vault
+    }
+
+    pub async fn start_offsite(&mut self, store_points: usize) {
+        let mut server = StorageServer::new(&self.fleet, "offsite-1");
+        server.start();
+        self.add_offsite(server, store_points).await;
     }
 
     /// Creates the destination `offsite` with a server that is running.

@@ -138,12 +138,6 @@ impl Laptop {
         .await
     }
 
-    /// The ledger may not have noticed a restart, and restic 0.14 does not repeat its first request.
-    pub async fn until_served(&self) {
-        let read = || self.shell.run(&restic("laptop", "cat config")).status.success().then_some(());
-        until("the home serves again", async || read()).await;
-    }
-
     pub async fn until_alert(&self, kind: &str) {
         until(kind, async || alerts(&self.vault.fleet, Some(&format!("kind={kind}"))).await.pop()).await;
     }

@@ -108,9 +108,7 @@ async fn from_713f71b() {
 async fn from_713f71b_with_a_move_and_a_lagging_mirror() {
     let mut vault = Vault::in_first_destination(released_fleet(), 2, 1).await;
     vault.run("destination edit id:1 --name vault");
-    let mut offsite = StorageServer::new(&vault.fleet, "offsite-1");
-    offsite.start();
-    vault.add_offsite(offsite, 1).await;
+    vault.start_offsite(1).await;
     let laptop = Laptop::in_vault(vault).await;
     let vault = &laptop.vault;
     vault.mirror("");
@@ -121,8 +119,8 @@ async fn from_713f71b_with_a_move_and_a_lagging_mirror() {
     laptop.shell.output_of("head -c 3000000 /dev/urandom >files/lasting");
     laptop.restic("laptop", "backup files");
     laptop.restic("laptop", &format!("forget {first} --prune"));
-    // A move keeps its rate, so this one takes three minutes.
-    vault.limit_moves(Some(16 << 10)).await;
+    // A move keeps its rate, so this one takes six minutes. It must outlast the upgrade on a slow machine.
+    vault.limit_moves(Some(8 << 10)).await;
     let id = vault.start_move(1, 3 - laptop.until_in_force().await.home.store_point).await;
     vault.until_stage(id, MoveStage::Copying).await;
 

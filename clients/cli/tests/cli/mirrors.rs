@@ -158,6 +158,20 @@ async fn bulk_promotion_does_not_deny_a_loss_that_it_cannot_promote() {
 }
 
 #[tokio::test]
+async fn bulk_promotion_names_the_abandoned_disk_whose_name_a_new_one_has() {
+    let new = store_point(json!({ "state": "online" }));
+    let abandoned = with(new.clone(), json!({ "id": 9, "intent": "retired" }));
+    let harness = Harness::start()
+        .await
+        .expect(SHELF, 200, page(vec![new]))
+        .expect("GET /api/v1/archives?filter=store_point%3D2&limit=1000", 200, page(Vec::new()))
+        .expect("GET /api/v1/store-points?filter=present%3Dfalse&limit=1000", 200, page(vec![abandoned]))
+        .expect("GET /api/v1/archives?filter=store_point%3D9&limit=1000", 200, page(vec![lost(4)]));
+    let result = harness.run("store-point promote shelf --yes").await;
+    assert!(result.code == 0 && result.err.contains("Run `bursar store-point promote id:9`"), "{result:?}");
+}
+
+#[tokio::test]
 async fn bulk_promotion_confirms_once_and_survives_refusals() {
     let held = vec![
         with(archive(), json!({ "id": 1 })),

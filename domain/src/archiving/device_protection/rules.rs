@@ -138,7 +138,7 @@ fn locked_out<'s>(state: &'s State, device: &Device, archive: &'s Archive) -> Op
     };
     let in_use = credential_in_use(repository);
     if let Some(cause) = lockout_of_backups(state, archive, repository) {
-        let is_issued = cause == lockout::Cause::NeedsCredential && in_use.is_some();
+        let is_issued = cause.remedy() == lockout::Remedy::NewCredential && in_use.is_some();
         return Some(if is_issued { Cause::CredentialUnused } else { Cause::Files(cause) });
     }
     let Some(credential) = in_use else { return Some(Cause::NoCredential) };

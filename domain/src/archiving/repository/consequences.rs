@@ -82,7 +82,8 @@ impl Touched {
             Event::Archive(archive::Event::Repository { archive, event: super::Event::Measured { usage, .. } }) => {
                 self.measured.insert(*archive);
                 let former = before.archives().get(*archive).and_then(|row| row.repository.as_ref());
-                if former.is_some_and(|former| former.usage.backup_credential != usage.backup_credential) {
+                if former.is_some_and(|former| former.awaits_backup || former.usage.backup_credential != usage.backup_credential)
+                {
                     self.archives.insert(*archive);
                 }
             }

@@ -242,7 +242,7 @@ pub(crate) fn await_credential(draft: &mut Draft<'_>, id: ArchiveId) {
     }
 }
 
-/// Counts the device as locked out until it uses a credential that can write.
+/// Counts the device as locked out until it backs up.
 pub(crate) fn await_use(draft: &mut Draft<'_>, id: ArchiveId) {
     let state = draft.state();
     let Some((archive, repository)) = find(state, id).filter(|_| state.level() >= Level::SEVENTH) else { return };

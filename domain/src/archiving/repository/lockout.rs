@@ -23,7 +23,7 @@ use crate::{
     upgrade::Machine,
 };
 
-use super::{Credential, DeviceFiles, Repository, Restriction, addresses};
+use super::{Credential, DeviceFiles, Repository, Restriction, Usage, addresses};
 
 /// Files that do not work, or that a device lacks.
 #[derive(Clone, Copy, Debug)]
@@ -42,6 +42,8 @@ pub enum Cause<'s> {
     NeedsCredential,
     /// A failback has made the files from before the promotion valid again, and the device has not used them since.
     NeedsFormerFiles,
+    /// It follows the two causes above. An operator or a failed installation can have used the files, so only a backup ends it.
+    NeedsBackup,
     Suspended(Restriction),
     /// The URL names this address, whose server is gone.
     AddressLost(&'s Address),
@@ -70,6 +72,7 @@ impl Cause<'_> {
             Self::ArchiveLost => "archive_lost",
             Self::NeedsCredential => "needs_credential",
             Self::NeedsFormerFiles => "needs_former_files",
+            Self::NeedsBackup => "needs_backup",
             Self::Suspended(_) => "suspended",
             Self::AddressLost(_) | Self::AddressMaybeLost(_) => "address_lost",
             Self::CaRetired => "ca_retired",
@@ -80,7 +83,7 @@ impl Cause<'_> {
     pub const fn remedy(self) -> Remedy {
         match self {
             Self::ArchiveLost => Remedy::ReplaceArchive,
-            Self::NeedsCredential => Remedy::NewCredential,
+            Self::NeedsCredential | Self::NeedsBackup => Remedy::NewCredential,
             Self::NeedsFormerFiles => Remedy::UseFormerFiles,
             Self::Suspended(_) => Remedy::Resume,
             Self::AddressLost(_) | Self::AddressMaybeLost(_) => Remedy::RedirectAddress,
@@ -118,7 +121,20 @@ pub fn of_archive<'s>(state: &'s State, archive: &'s Archive) -> Vec<Lockout<'s>
             lockouts.extend(causes.into_iter().map(|cause| Lockout { archive, credential: Some(credential), cause }));
         }
     }
+    let stops_backups = |lockout: &Lockout<'_>| lockout.credential.is_none_or(|credential| credential.access.can_add());
+    if repository.awaits_backup && !lockouts.iter().any(stops_backups) {
+        lockouts.push(Lockout { archive, credential: None, cause: Cause::NeedsBackup });
+    }
     lockouts
+}
+
+/// A rollback and a failback change the last backup too, but to one that an earlier credential has made. A home that has restarted
+/// does not know the credential.
+pub(super) fn is_backup_of_valid_credential(repository: &Repository, usage: &Usage) -> bool {
+    repository.writers().any(|writer| match usage.backup_credential {
+        Some(id) => id == writer.id,
+        None => Some(writer.issued_at) < repository.last_backup_at && !repository.awaits_former_files,
+    })
 }
 
 /// See [`Cause::ArchiveLost`].
@@ -232,6 +248,7 @@ impl fmt::Display for Cause<'_> {
             Self::ArchiveLost => f.write_str("the repository is lost"),
             Self::NeedsCredential => f.write_str("a new credential is needed"),
             Self::NeedsFormerFiles => f.write_str("the files from before the promotion are needed again"),
+            Self::NeedsBackup => f.write_str("it has not backed up since it was locked out"),
             Self::Suspended(restriction) => write!(f, "the credential is {restriction}"),
             Self::AddressLost(address) => write!(f, "the URL names {address}, whose server is gone"),
             Self::AddressMaybeLost(address) => write!(f, "the URL may name {address}, whose server is gone"),

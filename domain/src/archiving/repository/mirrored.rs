@@ -95,5 +95,6 @@ pub(crate) fn hand_back(state: &mut State, id: ArchiveId, source: ArchiveId) {
         own.quota = None;
         own.trash.is_held = false;
         own.awaits_credential = false;
+        own.awaits_backup = false;
     });
 }

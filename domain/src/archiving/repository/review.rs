@@ -59,26 +59,29 @@ pub(crate) fn review(draft: &mut Draft<'_>, archives: &[ArchiveId], at: Timestam
 }
 
 fn due_horizon(state: &State, archive: &Archive, repository: &Repository, now: Timestamp) -> Option<Timestamp> {
-    repository.trash.due_horizon(now).filter(|_| may_expire(state, archive, repository))
+    repository.trash.due_horizon(now).filter(|_| may_expire(state, archive))
 }
 
 fn are_points_due(state: &State, archive: &Archive, repository: &Repository, now: Timestamp) -> bool {
-    restore_points::are_due(state, archive, repository, now) && may_expire(state, archive, repository)
+    restore_points::are_due(state, archive, repository, now) && may_expire(state, archive)
 }
 
 /// Neither the trash nor a restore point expires while it may be needed.
-fn may_expire(state: &State, archive: &Archive, repository: &Repository) -> bool {
+fn may_expire(state: &State, archive: &Archive) -> bool {
     let is_needed_by_source = || {
-        let source = mirror::source_of(state, archive)
-            .filter(|_| !mirror::outlives_source(state, archive))
-            .and_then(|source| source.repository.as_deref());
-        mirror::may_be_last_copy(state, archive) || source.is_some_and(|source| source.trash.is_held || source.rollback.is_some())
+        let source = mirror::source_of(state, archive).filter(|_| !mirror::outlives_source(state, archive));
+        mirror::may_be_last_copy(state, archive) || source.is_some_and(|source| may_be_rolled_back(state, source))
     };
     // The snapshots that it lacks can need packs in its trash.
     let lacks_snapshots = mirror::failback::running_from(state, archive).is_some() || has_lost_changes(state, archive);
-    let may_roll_back = repository.rollback.is_some() || has_undone_rollback(state, archive);
-    let is_needed = repository.trash.is_held || may_roll_back || is_needed_by_source() || lacks_snapshots;
+    let is_needed = may_be_rolled_back(state, archive) || is_needed_by_source() || lacks_snapshots;
     archive.status.is_stored() && !is_needed
+}
+
+/// Whether a rollback is running, or an operator has yet to decide on one.
+fn may_be_rolled_back(state: &State, archive: &Archive) -> bool {
+    let Some(repository) = archive.repository.as_deref() else { return false };
+    repository.rollback.is_some() || repository.trash.is_held || has_undone_rollback(state, archive)
 }
 
 pub(super) fn update_overdue(draft: &mut Draft<'_>, id: ArchiveId, now: Timestamp, severity_max: Option<Severity>) {

@@ -91,5 +91,6 @@ impl Repository {
         self.credentials.sort_by_key(|credential| credential.id);
         self.awaits_credential = false;
         self.awaits_former_files = true;
+        self.awaits_backup = true;
     }
 }

@@ -362,6 +362,26 @@ fn rollback_revokes_and_waits_for_the_new_credential() {
     let renewed = add_credential(&mut fleet, SECOND);
     assert_eq!(locked_out(&fleet), "laptop-2");
     fleet.use_credential(SECOND, renewed, Presented::Unknown);
+    assert_eq!(locked_out(&fleet), "laptop-2", "the installation can have failed after its first request");
+    fleet.report_backup_with(SECOND, Some(1));
+    assert_eq!(locked_out(&fleet), "laptop-2", "the rollback has brought back a backup of the revoked credential");
+    fleet.report_backup_with(SECOND, Some(renewed));
+    assert_eq!(locked_out(&fleet), "");
+}
+
+#[test]
+fn backup_ends_a_lockout_although_its_home_has_restarted() {
+    let mut fleet = two_laptops();
+    fleet.run(ADMINISTRATOR, Fleet::on_repository(SECOND, repository::Command::RollBack { to: Timestamp(1_500) }));
+    fleet.store_terms(SECOND);
+    let renewed = add_credential(&mut fleet, SECOND);
+    fleet.use_credential(SECOND, renewed, Presented::Unknown);
+    let rolled_back = Usage { snapshots: 1, last_snapshot: Some(Timestamp(1_400)), ..Usage::EMPTY };
+    fleet.report_usage(SECOND, rolled_back);
+    assert_eq!(locked_out(&fleet), "laptop-2");
+
+    fleet.report_backup_with(SECOND, None);
+
     assert_eq!(locked_out(&fleet), "");
 }
 

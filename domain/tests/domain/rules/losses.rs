@@ -260,14 +260,14 @@ fn undone_rollback_is_reported_once_and_holds_the_trash() {
     fleet.wait_ms(400 * DAY_MS);
     fleet.settle();
     assert_eq!([ARCHIVE, mirror].map(|id| firing(&fleet, Kind::RollbackUndone, id)), [Some(Reason::CopiesJoined), None]);
-    assert_eq!(fleet.repository(ARCHIVE).trash.horizon, Timestamp(0));
+    assert_eq!([ARCHIVE, mirror].map(|id| fleet.repository(id).trash.horizon), [Timestamp(0); 2]);
 
     let alerts = vec![fleet.state().alerts().find(&(Kind::RollbackUndone, ARCHIVE.into())).expect("the alert").id];
     fleet.run(ADMINISTRATOR, alert::Command::Acknowledge { alerts, note: String::new(), unnoted_only: false });
     fleet.report_usage(ARCHIVE, Usage { snapshots: 4, last_snapshot: Some(Timestamp(4_000)), ..joined });
     fleet.settle();
     assert_eq!(firing(&fleet, Kind::RollbackUndone, ARCHIVE), None);
-    assert_eq!(fleet.repository(ARCHIVE).trash.horizon, deleted);
+    assert_eq!([ARCHIVE, mirror].map(|id| fleet.repository(id).trash.horizon), [deleted; 2]);
 }
 
 #[test]

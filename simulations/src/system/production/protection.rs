@@ -95,7 +95,7 @@ impl Production {
             "archive_lost" | "snapshots_vanished" => backups.exemptions.excuse_home(model.device),
             // `alerts-explained` asks for the fault that has split the copies.
             "rollback_undone" => !model.rollbacks.is_empty(),
-            "mass_deletion" => model.snapshots.values().any(|snapshot| snapshot.forgotten.is_some()),
+            "mass_deletion" => model.has_deleted_snapshots(),
             // A server that is cut off from the authority keeps serving.
             "server_offline" => is_cut_off(archive.home.server),
             // The client of the trial tries all servers, not only the one in its URL.

@@ -121,6 +121,12 @@ impl Repository {
         self.snapshots.iter().filter(move |(_, snapshot)| is_lasting(snapshot)).map(|(key, _)| *key)
     }
 
+    /// Also those that an accepted loss has spoilt.
+    pub(crate) fn has_deleted_snapshots(&self) -> bool {
+        self.snapshots.values().any(|snapshot| snapshot.forgotten.is_some())
+            || self.deleted.iter().any(|key| key.kind == ObjectKind::Snapshots)
+    }
+
     /// A mirror with these objects takes over, and an operator accepts the loss of all others.
     pub(crate) fn keep_only(&mut self, kept: &Keys, now: Timestamp) {
         self.lose(&(&self.acknowledged - kept));

@@ -44,13 +44,19 @@ impl Catalogue {
         }
     }
 
-    /// Whether an object is visible that the rollback should have hidden. Only a join of two copies leads to that. Packs do not
+    /// The latest rollback that should have hidden an object which is visible. Only a join of two copies leads to that. Packs do not
     /// count: restic ignores one that no index names.
-    pub(crate) fn has_undone(&self, Rollback { at, to }: Rollback) -> bool {
+    pub(crate) fn undone_rollback(&self, rollbacks: &BTreeSet<Rollback>) -> Option<Rollback> {
+        if rollbacks.is_empty() {
+            return None;
+        }
+        let outlasted_by = |object: Object<'_>| {
+            let was_absent = |at| !object.is_visible(Some(at)) && self.find(object.key(), Some(at)).is_none();
+            let mut later = rollbacks.iter().rev().take_while(|rollback| rollback.at > object.arrived());
+            later.find(|rollback| object.is_visible(Some(rollback.at)) && was_absent(rollback.to)).copied()
+        };
         let kinds = [ObjectKind::Config, ObjectKind::Keys, ObjectKind::Index, ObjectKind::Snapshots];
-        let has_outlasted = |object: &Object<'_>| object.arrived() < at && object.is_visible(Some(at));
-        let mut outlasting = kinds.into_iter().flat_map(|kind| self.visible(kind)).filter(has_outlasted);
-        outlasting.any(|object| self.find(object.key(), Some(to)).is_none())
+        kinds.into_iter().flat_map(|kind| self.visible(kind)).filter_map(outlasted_by).max()
     }
 
     /// The bytes that have arrived for the snapshot with this time.

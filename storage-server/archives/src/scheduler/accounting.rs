@@ -33,8 +33,6 @@ const SIZE_FRACTION: u64 = 16;
 const SPACE_FRACTION: u64 = 100;
 const RETRY_DELAY: Duration = Duration::from_secs(30);
 const DIRECTORIES_INTERVAL: Duration = Duration::from_secs(10);
-/// The pause after an attempt to record deletions lasts at least this many times as long as the attempt.
-const PAUSE_PER_ATTEMPT: u32 = 10;
 
 /// Reports changes, and compares the disk with the ledger now and at each `round_started`. Damage notifies `damage_found`.
 pub(super) async fn run(
@@ -50,7 +48,6 @@ pub(super) async fn run(
         never = accounting.report_changes(damage_found) => never,
         never = accounting.compare_each_round(round_started) => never,
         never = accounting.watch_directories() => never,
-        never = accounting.record_deletions() => never,
     }
 }
 
@@ -121,23 +118,14 @@ impl Accounting<'_> {
         }
     }
 
-    /// Nothing else would notice before the next scrub that the directory of an idle copy is gone.
+    /// Nothing else would notice before the next scrub that the directory of an idle copy is gone, or that its disk has room again.
     async fn watch_directories(&self) -> ! {
         loop {
             sleep(DIRECTORIES_INTERVAL).await;
             if let Err(error) = self.store.notice_missing().await {
                 debug!(store_point = %self.id, %error, "cannot list the directories of a store point, retrying");
             }
-        }
-    }
-
-    /// Nothing else would notice that the disk of an idle copy has room again. Each attempt lists the copy under its lock, which
-    /// takes seconds for a large one.
-    async fn record_deletions(&self) -> ! {
-        loop {
-            let began = Instant::now();
             self.store.record_deletions().await;
-            sleep(DIRECTORIES_INTERVAL.max(began.elapsed() * PAUSE_PER_ATTEMPT)).await;
         }
     }
 

@@ -107,9 +107,10 @@ impl Accounts {
         self.copies.iter().map(|(copy, account)| (*copy, account.size)).collect()
     }
 
-    /// It misses a copy whose lock is held.
+    /// Those whose next attempt is due. It misses a copy whose lock is held.
     pub(super) fn with_unrecorded_deletions(&self) -> Vec<CopyId> {
-        let accounts = self.copies.iter().filter(|(_, account)| !account.writer.unrecorded_deletions.is_empty());
+        let is_due = |writer: &Writer| !writer.unrecorded_deletions.is_empty() && writer.next_retry <= Some(Instant::now());
+        let accounts = self.copies.iter().filter(|(_, account)| is_due(&account.writer));
         accounts.map(|(copy, _)| *copy).collect()
     }
 

@@ -8,6 +8,7 @@ use std::{
 use bursar_domain::{archive::CopyId, repository::Terms};
 use bursar_net::Folder;
 use bursar_protocol::{ArchiveRefusal, ObjectName};
+use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
 use super::{ArchiveStore, CopyLock, LockedCopy, StoreError, commit::Edit};
@@ -17,6 +18,9 @@ use crate::{
     shards::{FilePath, sync_shards},
     state::{Change, Entry, Fact, Stored},
 };
+
+/// The pause after an attempt to record deletions lasts this many times as long as the attempt.
+const PAUSE_PER_RETRY: u32 = 10;
 
 /// The file of an upload, or of a removed object. `Drop` cannot wait for the disk, so it leaves the file to [`ArchiveStore::sweep`].
 pub(super) struct Temporary {
@@ -164,13 +168,24 @@ impl LockedCopy<'_> {
 
     /// On full disks, a file is removed first, which usually makes room for the record. The device must not rely on the deletion
     /// before that: after a restart, the object would count as missing, and a repair would bring it back.
-    pub(super) fn check_deletion_is_recorded(&self, name: &ObjectName) -> io::Result<()> {
+    fn check_deletion_is_recorded(&self, name: &ObjectName) -> io::Result<()> {
         if self.writer.unrecorded_deletions.contains(name) { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
     }
 
-    /// Records the deletions for which neither disk had room, if one has room now.
-    pub(super) fn record_deletions(&mut self) -> io::Result<()> {
-        if self.writer.unrecorded_deletions.is_empty() { Ok(()) } else { self.audit() }
+    /// For a repeated deletion of an object whose file is gone.
+    pub(super) fn record_deletion(&mut self, name: &ObjectName) -> io::Result<()> {
+        if self.writer.unrecorded_deletions.contains(name) {
+            self.audit()?;
+        }
+        self.check_deletion_is_recorded(name)
+    }
+
+    /// Tries to record the deletions for which neither disk had room. That lists the copy, so clients get its lock for most of the time.
+    pub(super) fn retry_deletions(&mut self) -> io::Result<()> {
+        let began = Instant::now();
+        let audited = self.audit();
+        self.writer.next_retry = Some(Instant::now() + began.elapsed() * PAUSE_PER_RETRY);
+        audited
     }
 
     /// Removes those of the objects that are still damaged.

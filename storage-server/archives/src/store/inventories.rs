@@ -11,6 +11,7 @@ use std::{
 use bursar_domain::archive::CopyId;
 use bursar_net::Folder;
 use bursar_protocol::ObjectName;
+use tokio::time::Instant;
 use tracing::warn;
 
 use super::{Account, ArchiveStore, CopyLock, LockedCopy};
@@ -40,6 +41,8 @@ pub(super) struct Writer {
     pub(super) withheld_files: Vec<Stored>,
     /// Deletions for which neither disk had room.
     pub(super) unrecorded_deletions: BTreeSet<ObjectName>,
+    /// Until then, no timer tries to record them again.
+    pub(super) next_retry: Option<Instant>,
     /// What explains those deletions to other copies.
     pub(super) unrecorded_facts: Vec<Fact>,
     /// The files of deleted objects that an older disk has brought back, and that an audit could not rename. After a restart, the older

@@ -4,7 +4,7 @@
 //! methods of [`CopyLock`] and [`LockedCopy`] block, except [`CopyLock::run`].
 //!
 //! The lock orders the records and the names of files. Objects are written and synced before it, and are opened, read and freed after it.
-//! Only their headers are read and repaired under it, and removed files are freed under it if a checkpoint needs their room.
+//! Under it, headers are read and repaired, the empty merge marker is written, and removed files are freed if a checkpoint needs their room.
 
 use std::{
     collections::BTreeMap,

@@ -105,10 +105,7 @@ impl ArchiveStore {
         self.in_copy(copy, move |copy| {
             copy.check_seal(fence)?;
             if copy.state.get(&name).is_none() && copy.stored_bytes(&name)?.is_none() {
-                if copy.check_deletion_is_recorded(&name).is_err() {
-                    copy.record_deletions()?;
-                    copy.check_deletion_is_recorded(&name)?;
-                }
+                copy.record_deletion(&name)?;
                 copy.make_durable()?;
                 return Err(not_found(&name).into());
             }

@@ -171,7 +171,7 @@ fn configurations(state: &State) -> Vec<ObjectInfo> {
 ///
 /// Otherwise the join would undo them. But a backup that `state` has taken since can need any of its objects, and must not be lost.
 /// It is safe if `other` has it too, unless `other` has also missed a rollback. The home
-/// [reports](crate::state::Catalogue::has_undone) a rollback that a join has undone, and an operator decides.
+/// [reports](crate::state::Catalogue::undone_rollback) a rollback that a join has undone, and an operator decides.
 fn missed_rollbacks(state: &State, other: &State) -> Vec<Rollback> {
     let Some((own, of_other)) = state.history().zip(other.history()) else { return Vec::new() };
     let Some(first) = of_other.rollbacks.difference(&own.rollbacks).next() else { return Vec::new() };

@@ -48,9 +48,7 @@ impl Life {
             server.join_fleet(&vault.fleet).await;
             vault.add_server(server, 1).await;
         }
-        let mut offsite = StorageServer::new(&vault.fleet, "offsite-1");
-        offsite.start();
-        vault.add_offsite(offsite, 1).await;
+        vault.start_offsite(1).await;
         vault.mirror("");
         let target = Arc::new(Mutex::new(vault.servers[0].transfer_address()));
         let mut life = Self { laptop: Laptop::in_vault(vault).await, counter: 3, target, forwarders: JoinSet::new() };

@@ -73,8 +73,7 @@ impl ArchiveStore {
             let gap_until = copy.state().gap_until().filter(|until| *until > terms.trash_horizon);
             let doubt = copy.session.rewrites.doubt(usage.last_snapshot);
             let received_bytes = doubt.map_or(usage.received_bytes, |doubt| copy.catalogue().received_with(doubt.last_backup));
-            let rollbacks = copy.state().history().into_iter().flat_map(|history| &history.rollbacks);
-            let undone = rollbacks.rev().find(|rollback| copy.catalogue().has_undone(**rollback));
+            let undone = copy.state().history().and_then(|history| copy.catalogue().undone_rollback(&history.rollbacks));
             Usage {
                 undone_rollback: undone.map(|rollback| rollback.to),
                 head: copy.durable_head(),

@@ -109,6 +109,11 @@ async fn delete(server: &Server, key: ObjectKey) {
     execute(server, RepositoryOperation::Delete(key), None).await.unwrap();
 }
 
+async fn roll_back(home: &Server, to: Timestamp) {
+    tokio::time::advance(Duration::from_secs(1)).await;
+    home.disk.store.roll_back(&terms(HOME, Access::Backup), to, home.clock.now()).await.unwrap();
+}
+
 /// The kinds of the objects outside the trash.
 fn visible(server: &Server) -> Vec<String> {
     let lasting = objects(server).into_iter().filter(|name| name.split('.').count() == 3);

@@ -14,10 +14,13 @@ use serde_json::json;
 
 use super::{HELP, PromotionOptions, as_planned, has_lost_home, next_steps, path, send, wait};
 use crate::{
-    commands::archives::{
-        lookup::matching,
-        refusals::{Refusal, outcome},
-        views::{name_or_id, short_location},
+    commands::{
+        archives::{
+            lookup::matching,
+            refusals::{Refusal, outcome},
+            views::{name_or_id, short_location},
+        },
+        find_removed_id,
     },
     failure::Failure,
     object::ApiObject,
@@ -45,6 +48,9 @@ impl PromoteAll {
         let (request, filter) = (self.how.request(session).await?, format!("{}={}", N::KIND, holder.id()));
         let archives = matching(session, &VersionOptions::default(), filter.clone()).await?;
         let (lost, others): (Vec<_>, Vec<_>) = archives.into_iter().partition(has_lost_home);
+        if lost.is_empty() && others.iter().all(|archive| !archive.rebuilding) {
+            warn_of_namesake(session, holder).await?;
+        }
         let Previews { planned, mut refusals, lockouts } = preview(session, lost, request).await?;
         session.show_warnings(&lockouts)?;
         let plans: Vec<_> = planned.iter().map(|(_, plan)| plan).collect();
@@ -90,6 +96,17 @@ impl PromoteAll {
         next_steps(session, &promoted)?;
         outcome(refusals, "not promoted", list)
     }
+}
+
+/// A name selects the present object, but a new disk can have taken the name of the one that was abandoned.
+async fn warn_of_namesake<N: ApiObject>(session: &mut Session<'_>, holder: &N) -> Result<(), Failure> {
+    let version = VersionOptions::default();
+    let Ok(Some(former)) = find_removed_id(session, &version, N::KIND, holder.name()).await else { return Ok(()) };
+    if former != holder.id() && matching(session, &version, format!("{}={former}", N::KIND)).await?.iter().any(has_lost_home) {
+        let command = format!("bursar {} promote id:{former}", N::KIND.replace('_', "-"));
+        session.console.eprintln(&format!("warning: a former {} with this name has lost homes. Run `{command}`", N::NOUN))?;
+    }
+    Ok(())
 }
 
 #[derive(Default)]

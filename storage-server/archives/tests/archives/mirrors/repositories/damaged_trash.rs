@@ -11,10 +11,6 @@ async fn mirror_a_pack(sites: &Sites) -> (ObjectKey, String, Timestamp) {
     (pack, objects(&sites.source).remove(0), sites.source.clock.now())
 }
 
-async fn roll_back(source: &Server, to: Timestamp) {
-    source.disk.store.roll_back(&terms(HOME, Access::Backup), to, source.clock.now()).await.unwrap();
-}
-
 /// The source has a pack without a hash outside its trash, and the mirror has it intact in its trash. Returns its name.
 async fn roll_back_a_pack_without_a_hash(sites: &mut Sites) -> String {
     let (pack, name, before) = mirror_a_pack(sites).await;

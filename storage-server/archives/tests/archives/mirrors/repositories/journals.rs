@@ -347,11 +347,6 @@ async fn rollback_of_a_stale_home_hides_no_backup_of_its_successor() {
     assert_eq!(listed(source).await, [pack, snapshot]);
 }
 
-async fn roll_back(home: &Server, to: Timestamp) {
-    tokio::time::advance(Duration::from_secs(1)).await;
-    home.disk.store.roll_back(&terms(HOME, Access::Backup), to, home.clock.now()).await.unwrap();
-}
-
 async fn undone_rollback(home: &Server) -> Option<Timestamp> {
     home.disk.store.usage(&terms(HOME, Access::Backup)).await.unwrap().undone_rollback
 }
