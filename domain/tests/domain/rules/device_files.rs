@@ -279,6 +279,7 @@ fn home_of_a_lost_history_returns_its_credentials() {
     assert_eq!(fleet.repository(FIRST).credentials, [known]);
     assert_eq!(locked_out(&fleet), "laptop-1", "it may have no other files");
     fleet.use_credential(FIRST, 1, Presented::Unknown);
+    fleet.report_backup_with(FIRST, Some(1));
     fleet.report(ServerId(2), Report::Client(report));
     assert_eq!(locked_out(&fleet), "");
 }

@@ -139,6 +139,8 @@ rules! {
         assert_eq!(terms(&fleet, MIRROR).repository, of_mirror.repository);
         assert_eq!(lockouts(&fleet), ["needs_former_files"]);
         fleet.use_credential(ARCHIVE, 1, Presented::Unknown);
+        assert_eq!(lockouts(&fleet), ["needs_backup"]);
+        fleet.report_backup_with(ARCHIVE, Some(1));
         assert!(lockouts(&fleet).is_empty());
     }
 
