@@ -151,6 +151,9 @@ regressions! {
     deletion_on_full_disks_does_not_return:
         "Both disks of a home were full. It acknowledged deletions that it could not record, and after a restart it took the \
          objects back from its mirror.",
+    #[ignore = "slow: runs in make test-full"]
+    snapshots_that_a_loss_has_spoilt_are_a_mass_deletion:
+        "A prune deleted all snapshots after the loss of a pack. The model had dropped them, so `protection-is-true` knew no deletion.",
 }
 
 fn directory() -> PathBuf {

@@ -127,6 +127,9 @@ async fn unchanged_home_follows_the_prune_of_its_successor() {
     assert_former_direction(&laptop.vault).await;
     assert_eq!(restore_all(&laptop, "laptop"), ["first", "away"]);
     assert_eq!(laptop.raw("interim").put("data", "of a late backup").await.1, 401);
+    // A restore does not show that the device backs up again.
+    until_firing(&laptop.vault, &["devices_locked_out"]).await;
+    back_up(&laptop, "laptop", "back");
     until_firing(&laptop.vault, &[]).await;
 }
 

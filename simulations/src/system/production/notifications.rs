@@ -19,7 +19,11 @@ impl Production {
             let operator = self.special_worker(simulation, REPOSITORY_OPERATOR);
             self.checking(simulation, async { operator.lock().await.revoke_credentials_of_lost_servers().await }).await?;
         }
-        self.wait_until_holds(simulation, FINISHED_WITHIN, || self.invariants().check_ended_alerts(&simulation.plan)).await
+        let have_ended = || {
+            let backups = self.workload().backups();
+            self.invariants().check_ended_alerts(&simulation.plan, &backups)
+        };
+        self.wait_until_holds(simulation, FINISHED_WITHIN, have_ended).await
     }
 
     /// Waits until no notification is due or pending. Without channels, no time passes.

@@ -61,6 +61,10 @@ impl Production {
                 }
             };
             let has_failed = outcome != OperationOutcome::Done;
+            if trial == Trial::BackupAndRestore {
+                self.workload().backups().repositories[number].was_backup_refused =
+                    matches!(outcome, OperationOutcome::Refused(_));
+            }
             let shown = if has_failed && at_deadline.is_some() { at_deadline.clone() } else { read_state().await };
             let state = shown.as_ref().map(|shown| shown.state);
             simulation.trace.record("check", format_args!("{trial:?} of repository {number} is {outcome}, shown as {state:?}"));

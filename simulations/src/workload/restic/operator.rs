@@ -132,7 +132,7 @@ impl Worker {
         if has_cause("ca_retired") {
             self.replace_ca(number).await;
         }
-        // The alert stays until a new credential is used.
+        // It is needed until a new credential is used.
         let is_unused =
             |status: &CredentialStatus| status.credential.access == CredentialAccess::Backup && status.last_used_at.is_none();
         if known.needs_credential && !known.items.last().is_some_and(is_unused) {

@@ -230,7 +230,7 @@ fn next_steps(session: &mut Session<'_>, archives: &[Archive]) -> Result<(), Fai
     }
     session
         .console
-        .eprintln("The alert `devices_locked_out` lists each device, with the remedy, until it uses its former home.")?;
+        .eprintln("The alert `devices_locked_out` lists each device, with the remedy, until it backs up to its former home.")?;
     session.console.eprintln(&format!("next: bursar archive list --filter locked_out=on{}", session.connection))
 }
 
