@@ -180,7 +180,7 @@ impl LockedCopy<'_> {
         self.check_deletion_is_recorded(name)
     }
 
-    /// Tries to record the deletions for which neither disk had room. That lists the copy, so clients get its lock for most of the time.
+    /// Tries to record the deletions for which neither disk had room. That lists the copy under its lock, so a pause follows.
     pub(super) fn retry_deletions(&mut self) -> io::Result<()> {
         let began = Instant::now();
         let audited = self.audit();
