@@ -203,6 +203,13 @@ async fn authority_that_is_ahead_empties_no_trash() {
     laptop.restic("laptop", "forget latest --prune");
     let copies = laptop.vault.until_mirrored(1).await;
     let trashes = copies.each_ref().map(|directory| trash_of(directory));
+    // The delay begins when the ledger learns of a deletion.
+    for id in [1, 2] {
+        until("the ledger knows the trash", async || {
+            read::<Archive>(&laptop.vault.client, &format!("archives/{id}")).await.repository?.trash_expires_at
+        })
+        .await;
+    }
 
     laptop.step_clocks(&clock, 40, None).await;
 
