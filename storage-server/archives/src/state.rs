@@ -417,7 +417,13 @@ impl State {
             }
             Change::Object(ref name, entry, ref periods) => self.describe(name, entry, periods),
             Change::Latest(time) => self.catalogue.latest = time,
-            Change::History(fact) => self.history.iter_mut().for_each(|history| history.apply(fact)),
+            Change::History(fact) => {
+                // Later objects must get later times, also if the rollback has changed none.
+                if let Fact::Rollback(rollback) = fact {
+                    self.catalogue.latest = self.catalogue.latest.max(rollback.at);
+                }
+                self.history.iter_mut().for_each(|history| history.apply(fact));
+            }
         }
         let recent_max = RECENT_MIN + self.len() / OBJECTS_PER_RECENT;
         if let Some(history) = &mut self.history {

@@ -393,6 +393,21 @@ async fn home_reports_each_rollback_that_a_join_has_undone() {
     assert_eq!(undone_rollback(&sites.source).await, None);
 }
 
+/// The rollback changes no object, and the clock of the next home is behind.
+#[tokio::test(start_paused = true)]
+async fn backup_follows_a_rollback_from_a_clock_that_was_ahead() {
+    let sites = with_journals().await;
+    let home = &sites.source;
+    put(home, Snapshots, "first", 10).await;
+    let target = home.clock.now();
+    home.disk.store.roll_back(&terms(HOME, Access::Backup), target, target.plus_ms(60_000)).await.unwrap();
+    tokio::time::advance(Duration::from_secs(1)).await;
+
+    put(home, Snapshots, "second", 10).await;
+
+    assert_eq!(undone_rollback(home).await, None);
+}
+
 #[tokio::test(start_paused = true)]
 async fn mirror_that_lags_during_the_upgrade_brings_nothing_back() {
     let sites = repositories().await;
