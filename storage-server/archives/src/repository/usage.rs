@@ -11,6 +11,8 @@ use crate::state::{Catalogue, Expiry, MassDeletions, Object, Rollback};
 const DAYS_FACTOR: usize = 2;
 /// A mass deletion that forgets no snapshot takes more than this many times the data that it leaves.
 const DATA_FACTOR: u64 = 9;
+/// restic gives an upload up after five minutes without a response.
+const FAILED_UPLOAD_MS: u64 = 6 * 60 * 1_000;
 
 impl Catalogue {
     /// Deletions up to `accepted_until` do not count as mass deletions. Nor do those up to `complete_from`: of these, the copy has only
@@ -93,17 +95,23 @@ impl Catalogue {
         let is_deleted = |object: &Object<'_>| object.deleted().is_some_and(|deleted| after < deleted && deleted <= end);
         let is_left = |object: &Object<'_>| object.arrived() <= end && !object.is_expired(end);
         let snapshots = || self.of_kind(ObjectKind::Snapshots);
-        let Some(last_snapshot) = snapshots().map(Object::arrived).filter(|arrived| *arrived <= end).max() else {
+        let Some(newest) = snapshots().filter(|snapshot| snapshot.arrived() <= end).max_by_key(|snapshot| snapshot.arrived())
+        else {
             return false;
+        };
+        let last_snapshot = newest.arrived();
+        // restic deletes an object after a failed upload. Such an object is new, and belongs to no backup yet.
+        let has_failed = |snapshot: &Object<'_>| {
+            snapshot.key() == newest.key() && snapshot.deleted() <= Some(snapshot.arrived().plus_ms(FAILED_UPLOAD_MS))
         };
         // The number of snapshots says little: a policy that keeps one of each day deletes most of them.
         let day = |snapshot: Object<'_>| snapshot.arrived().0 / DAY_MS;
         let days_left: BTreeSet<_> = snapshots().filter(is_left).map(day).collect();
-        let days_deleted: BTreeSet<_> = snapshots().filter(is_deleted).map(day).collect();
+        let days_deleted: BTreeSet<_> = snapshots().filter(|it| is_deleted(it) && !has_failed(it)).map(day).collect();
         if days_deleted.difference(&days_left).count() > DAYS_FACTOR * days_left.len() {
             return true;
         }
-        // restic deletes an object after a failed upload. Such an object is new, and belongs to no backup yet.
+        // Any other object that has arrived after the last snapshot can be such an upload.
         let is_lost = |object: &Object<'_>| is_deleted(object) && object.arrived() <= last_snapshot.max(after);
         let keys = || self.of_kind(ObjectKind::Keys);
         if keys().any(|key| is_lost(&key)) && !keys().any(|key| is_left(&key)) {
@@ -227,6 +235,18 @@ mod tests {
     #[test]
     fn failed_upload_is_no_mass_deletion() {
         assert!(!has_mass_deletion(&[SNAPSHOT, (Data, 50, 5, Some(5)), (Keys, 1, 5, Some(5))]));
+    }
+
+    #[test]
+    fn failed_upload_of_the_first_snapshot_is_no_mass_deletion() {
+        let deleted_after = |milliseconds| {
+            let mut catalogue = Catalogue::default();
+            let key = ObjectKey { kind: Snapshots, id: Hash([1; 32]) };
+            catalogue.add(Stored { key, arrived: Timestamp(1), deleted: Some(Timestamp(1 + milliseconds)) }, 1);
+            catalogue.usage(&Expiry::default(), Timestamp(0), Timestamp(0)).mass_deletion
+        };
+        assert_eq!(deleted_after(FAILED_UPLOAD_MS), None);
+        assert!(deleted_after(FAILED_UPLOAD_MS + 1).is_some());
     }
 
     #[test]
