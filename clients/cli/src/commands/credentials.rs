@@ -321,7 +321,7 @@ async fn statuses(
     } else if list.needs_credential {
         session
             .console
-            .eprintln("warning: the device is locked out until it uses a new credential from `bursar credential add`")?;
+            .eprintln("warning: the device is locked out until it backs up with a new credential from `bursar credential add`")?;
     }
     Ok(list.items)
 }

@@ -58,7 +58,10 @@ pub(in crate::pages) async fn section(context: &Context, archive: &Archive) -> R
         })
         .when_empty(if archive.mirror_of.is_some() { "No credentials." } else { "No credentials. The device cannot back up." });
     let section = Section::new("credentials", "Credentials")
-        .notice(Tone::Bad, credentials.needs_credential.then_some("The device is locked out until it uses a new credential."))
+        .notice(
+            Tone::Bad,
+            credentials.needs_credential.then_some("The device is locked out until it backs up with a new credential."),
+        )
         .notice(Tone::Bad, credentials.is_lost.then_some("The device is locked out, because the repository is lost."))
         .button(RESTORE.on(archive.device))
         .button(ISSUE.on(archive.device))
