@@ -345,6 +345,13 @@ impl Fleet {
         page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok())
     }
 
+    /// The servers stop first, or a late report would reach only the nodes that still run.
+    pub async fn stop_and_examine_with(&mut self, servers: &mut [storage::StorageServer]) {
+        servers.iter_mut().for_each(storage::StorageServer::kill);
+        traffic::settled(self).await;
+        self.stop_and_examine();
+    }
+
     /// Stops all nodes and examines them with the doctor: all must be healthy and have the same history.
     pub fn stop_and_examine(&mut self) {
         for id in self.running() {

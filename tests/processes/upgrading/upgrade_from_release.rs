@@ -23,7 +23,7 @@ use crate::{
         recovery::BACKUPS_PAGE,
         restic::Laptop,
         storage::StorageServer,
-        traffic::{RetryPolicy, Traffic, settled},
+        traffic::{RetryPolicy, Traffic},
         upgrades::{INSTALLED, SHORT_PROBATION, copy_stripped, set_probation},
     },
     upgrading::upgrade_manual::{FIRST_RELEASE, RELEASES, UPGRADES, prepare_publisher, wait_for_files},
@@ -76,15 +76,15 @@ async fn from_578b3ce() {
     fleet.assert_all_run(INSTALLED).await;
     traffic.progress(PROGRESS).await;
     traffic.end(&fleet).await.assert_valid();
-    fleet.stop_and_examine();
+    fleet.stop_and_examine_with(&mut servers).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the released program: run `scripts/test-released 2c1c360`"]
 async fn from_2c1c360() {
-    let vault = Vault::new(released_fleet(), 2, 1).await;
+    let mut vault = Vault::new(released_fleet(), 2, 1).await;
     upgrade_by_the_manual(&vault, "0.1.0").await;
-    stop_and_examine(vault).await;
+    vault.fleet.stop_and_examine_with(&mut vault.servers).await;
 }
 
 /// A device with a credential of the release backs up and prunes all the time.
@@ -99,7 +99,8 @@ async fn from_713f71b() {
     let mut busy = BusyLaptop::start(laptop).await;
     upgrade_by_the_manual(&busy.laptop.vault, "0.2.0").await;
     busy.until_next_command().await;
-    stop_and_examine(busy.finish().await.vault).await;
+    let mut vault = busy.finish().await.vault;
+    vault.fleet.stop_and_examine_with(&mut vault.servers).await;
 }
 
 /// The release begins a move and a mirror pass, and this version ends them.
@@ -199,13 +200,6 @@ async fn upgrade_by_the_manual(vault: &Vault, released: &'static str) {
     }
     traffic.progress(PROGRESS).await;
     traffic.end(fleet).await.assert_valid();
-}
-
-/// The servers stop first, or a late report would reach only the nodes that still run.
-async fn stop_and_examine(mut vault: Vault) {
-    vault.servers.iter_mut().for_each(StorageServer::kill);
-    settled(&vault.fleet).await;
-    vault.fleet.stop_and_examine();
 }
 
 fn released_program() -> PathBuf {
