@@ -243,8 +243,8 @@ impl Invariants {
     }
 
     /// Checks that the alerts have ended, after a time without faults.
-    pub(crate) fn check_ended_alerts(&self, plan: &Plan, backups: &Backups) -> Result<(), InvariantViolation> {
-        alerts::check_final(self.journals.state(), plan, backups)
+    pub(crate) fn check_ended_alerts(&self, plan: &Plan) -> Result<(), InvariantViolation> {
+        alerts::check_final(self.journals.state(), plan)
     }
 
     /// Starts again for a cluster that is restored or recovered, and is certain to keep only the records up to `kept`. No node of

@@ -416,6 +416,7 @@ impl SystemUnderTest for Production {
             self.check_repositories(simulation).await?;
             if simulation.plan.has_repositories() {
                 self.check_protection(simulation).await?;
+                self.end_lockouts(simulation).await?;
                 // The mirrors must get its backups too.
                 self.wait_for_moves(simulation).await?;
             }

@@ -31,6 +31,11 @@ impl Worker {
         if mirror::Settings::of(state, DestinationId(DESTINATION)).is_none() {
             self.start_mirroring(0).await?;
         }
+        self.open_storage(state).await
+    }
+
+    /// Lets all store points accept data.
+    pub(crate) async fn open_storage(&mut self, state: &State) -> Result<(), OperationOutcome> {
         for row in state.servers().iter().filter(|row| row.intent == server::Intent::Draining) {
             self.act(&format!("servers/{}/activate", row.id.0)).await?;
         }

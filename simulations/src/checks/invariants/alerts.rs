@@ -1,14 +1,10 @@
 //! `alerts-explained`: an alert is raised only if the plan has its cause, and ends after the faults unless it needs a person.
 
-use std::collections::BTreeSet;
-
 use bursar_domain::alert::{self, Alert, Kind};
 use bursar_domain::{Event, State};
 
 use super::{InvariantViolation, Journals, broken};
 use crate::plan::{Action, FaultKind, Plan, Sequel};
-use crate::workload::Backups;
-use crate::workload::restic::device_name;
 
 const NAME: &str = "alerts-explained";
 
@@ -32,8 +28,8 @@ impl RaisedAlerts {
 }
 
 /// For a fleet that has recovered from its faults, before the sequels.
-pub(super) fn check_final(state: &State, plan: &Plan, backups: &Backups) -> Result<(), InvariantViolation> {
-    match state.alerts().iter().find(|alert| alert.is_firing() && !may_last(alert, plan, backups)) {
+pub(super) fn check_final(state: &State, plan: &Plan) -> Result<(), InvariantViolation> {
+    match state.alerts().iter().find(|alert| alert.is_firing() && !may_last(alert, plan)) {
         Some(alert) => Err(broken(NAME, format!("“{}” still fires: {}", alert.text, alert.reason))),
         None => Ok(()),
     }
@@ -112,14 +108,8 @@ const fn loses_disk(sequel: &Sequel) -> bool {
     )
 }
 
-fn may_last(alert: &Alert, plan: &Plan, backups: &Backups) -> bool {
+fn may_last(alert: &Alert, plan: &Plan) -> bool {
     match alert.kind {
-        // Only a backup ends it, and a closed or full store point refuses that. `repositories-serve` has tried the credentials.
-        Kind::DevicesLockedOut => {
-            let names = alert.text.split([':', ',']).skip(1).map(str::trim);
-            let refused = backups.repositories.iter().enumerate().filter(|(_, repository)| repository.was_backup_refused);
-            BTreeSet::from_iter(names.map(str::to_owned)).is_subset(&refused.map(|(number, _)| device_name(number)).collect())
-        }
         // `moves-finish` and `archives-recovered` judge which damage must end.
         Kind::ArchiveDamaged => true,
         Kind::ArchiveQuota | Kind::MassDeletion | Kind::StorePointUnwritable => plan.has_archives(),

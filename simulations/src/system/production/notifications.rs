@@ -19,10 +19,7 @@ impl Production {
             let operator = self.special_worker(simulation, REPOSITORY_OPERATOR);
             self.checking(simulation, async { operator.lock().await.revoke_credentials_of_lost_servers().await }).await?;
         }
-        let have_ended = || {
-            let backups = self.workload().backups();
-            self.invariants().check_ended_alerts(&simulation.plan, &backups)
-        };
+        let have_ended = || self.invariants().check_ended_alerts(&simulation.plan);
         self.wait_until_holds(simulation, FINISHED_WITHIN, have_ended).await
     }
 

@@ -4,7 +4,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use bursar_domain::{ArchiveId, ServerId};
+use bursar_domain::{ArchiveId, ServerId, alert::Kind};
 use bursar_wire::device_protection::{DeviceProtection, ProtectionState};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -21,12 +21,30 @@ const SHOWN_WITHIN: Duration = Duration::from_secs(60);
 const RETRY_DELAY: Duration = Duration::from_secs(3);
 /// The connections of restic clients break at random, so one trial can fail without a fault.
 const TRIALS_MIN: u32 = 3;
+const AMPLE_QUOTA_BYTES: u64 = 1 << 30;
 
 impl Production {
     /// Judges all devices with restic. Machines can be down.
     pub(super) async fn check_protection(&self, simulation: &Simulation) -> Result<(), InvariantViolation> {
         self.checking(simulation, self.judge_devices(simulation, Trial::BackupAndRestore)).await?;
         self.check_new(simulation)
+    }
+
+    /// Only a backup ends a lockout, and a closed store point or a quota refuses that.
+    pub(super) async fn end_lockouts(&self, simulation: &Simulation) -> Result<(), InvariantViolation> {
+        let state = self.invariants().journals.state().clone();
+        if !state.alerts().iter().any(|alert| alert.kind == Kind::DevicesLockedOut && alert.is_firing()) {
+            return Ok(());
+        }
+        let make_room = async {
+            let operator = self.special_worker(simulation, REPOSITORY_OPERATOR);
+            let mut operator = operator.lock().await;
+            let _alert_lasts_otherwise = operator.open_storage(&state).await;
+            let _alert_lasts_otherwise = operator.limit_repository(AMPLE_QUOTA_BYTES).await;
+        };
+        self.checking(simulation, make_room).await?;
+        self.check_during(simulation, Duration::from_millis(self.fleet().detection_window_ms())).await?;
+        self.check_protection(simulation).await
     }
 
     pub(super) async fn judge_devices(&self, simulation: &Simulation, trial: Trial) {
@@ -61,10 +79,6 @@ impl Production {
                 }
             };
             let has_failed = outcome != OperationOutcome::Done;
-            if trial == Trial::BackupAndRestore {
-                self.workload().backups().repositories[number].was_backup_refused =
-                    matches!(outcome, OperationOutcome::Refused(_));
-            }
             let shown = if has_failed && at_deadline.is_some() { at_deadline.clone() } else { read_state().await };
             let state = shown.as_ref().map(|shown| shown.state);
             simulation.trace.record("check", format_args!("{trial:?} of repository {number} is {outcome}, shown as {state:?}"));

@@ -46,8 +46,6 @@ pub struct Repository {
     pub(super) is_being_created: bool,
     /// Those of the running commands.
     locks: BTreeMap<ObjectKey, Lock>,
-    /// Whether the last trial of a backup was refused.
-    pub(crate) was_backup_refused: bool,
     /// The first wrong response.
     pub violation: Option<String>,
 }
@@ -88,7 +86,6 @@ impl Repository {
             ending_credentials: Vec::new(),
             revoked_credentials: Vec::new(),
             rollbacks: Vec::new(),
-            was_backup_refused: false,
             first_valid_era: 0,
             objects: BTreeMap::new(),
             bounds: Bounds::default(),
