@@ -13,7 +13,7 @@ use crate::{
     actor::{Actor, Duty},
     authority_node::Intent,
     decision::would_change,
-    nouns::{AuthorityNodeId, Command, DestinationId, ObjectRef},
+    nouns::{AuthorityNodeId, Command, DestinationId, ObjectRef, ServerId},
     server::{self, Condition, Redundancy, Server},
     state::State,
     time::Timestamp,
@@ -27,12 +27,14 @@ pub const SWITCH_MS_MAX: u64 = 15 * 60 * 1_000;
 /// The longest probation: 10 minutes. The rest of [`SWITCH_MS_MAX`] is for the restart.
 pub const PROBATION_MS_MAX: u64 = 10 * 60 * 1_000;
 
-/// What the leader observes of the authority nodes.
+/// What the leader observes of the authority nodes, and of the storage servers that switch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ObservedNodes {
     pub leader: Option<AuthorityNodeId>,
     /// The nodes that respond and have replicated the log, including the leader.
     pub up_to_date: BTreeSet<AuthorityNodeId>,
+    /// The servers that may still return to their former version by themselves.
+    pub servers_on_trial: BTreeSet<ServerId>,
 }
 
 /// A step of the plan.
@@ -237,7 +239,10 @@ fn switch_end_command(
         let (id, machine) = (upgrade.id, status.machine);
         let works = match machine {
             Machine::AuthorityNode(node) => observed.up_to_date.contains(&node),
-            Machine::Server(server) => state.servers().get(server).is_some_and(|row| row.condition == Condition::Online),
+            Machine::Server(server) => {
+                let is_online = state.servers().get(server).is_some_and(|row| row.condition == Condition::Online);
+                is_online && !observed.servers_on_trial.contains(&server)
+            }
         };
         let is_overdue = now.since_ms(status.since) > SWITCH_MS_MAX;
         let is_stable = match status.step {

@@ -38,7 +38,8 @@ struct Fleet {
 impl Fleet {
     /// So many authority nodes, and destinations with so many storage servers each. All machines run the former version.
     fn new(nodes: u64, servers: &[u64]) -> Self {
-        let observed = ObservedNodes { leader: Some(AuthorityNodeId(1)), up_to_date: (1..=nodes).map(AuthorityNodeId).collect() };
+        let up_to_date = (1..=nodes).map(AuthorityNodeId).collect();
+        let observed = ObservedNodes { leader: Some(AuthorityNodeId(1)), up_to_date, ..ObservedNodes::default() };
         let (ledger, now) = (Ledger::default(), Timestamp(1_000_000));
         let mut fleet = Self { ledger, now, observed, probation_ms: 0, introductions: 0 };
         fleet.must(Actor::Founder, Founding::by(facts(1, FORMER)).command());
@@ -462,6 +463,24 @@ fn machine_has_switched_after_its_probation() {
     assert_eq!(fleet.plan(), None);
     fleet.now = fleet.now.plus_ms(PROBATION_MS_MAX - MINUTE_MS);
     assert_eq!(fleet.plan(), propose(confirm));
+}
+
+#[test]
+fn server_has_switched_only_after_its_trial() {
+    let mut fleet = Fleet::prepared(3, &[2], Options::default());
+    for number in [2, 3] {
+        fleet.switch(node(number), LATEST);
+    }
+    fleet.observed.leader = Some(AuthorityNodeId(2));
+    fleet.switch(node(1), LATEST);
+    fleet.lead(upgrade::Command::Order { upgrade: UPGRADE, machine: server(1) });
+    fleet.announce(server(1), LATEST);
+
+    fleet.observed.servers_on_trial.insert(ServerId(1));
+    assert_eq!(fleet.plan(), None);
+
+    fleet.observed.servers_on_trial.clear();
+    assert_eq!(fleet.plan(), propose(upgrade::Command::Confirm { upgrade: UPGRADE, machine: server(1) }));
 }
 
 #[test]

@@ -60,7 +60,7 @@ pub use mirrors::{Comparison, MirrorOperation, MirrorRequest, READ_OBJECTS_MAX};
 pub use probes::{MemberId, PROBE_REPORTS_MAX, PROBED_MAX, PortRole, ProbeOutcome, ProbeReport, Probed};
 pub use reports::{
     ARCHIVES_PER_PAGE, ArchiveFate, ArchivePage, COPIES_PER_PAGE, Capacity, Heartbeat, Leftover, LeftoverQuery, ListedArchive,
-    MergeTerms, RELEASE_NOT_FOUND, ServerRequest, ServerResponse, StatusUpdate, SurveyRecord,
+    MergeTerms, ON_TRIAL, RELEASE_NOT_FOUND, ServerRequest, ServerResponse, StatusUpdate, SurveyRecord,
 };
 pub use repositories::{ObjectKey, ObjectKind, RepositoryOperation, RepositoryRequest, RepositorySecret};
 pub use tickets::{Access, SignedTicket, TICKET_LIFETIME_MS, Ticket, TicketSigner};

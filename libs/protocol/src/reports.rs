@@ -20,6 +20,8 @@ pub const ARCHIVES_PER_PAGE: usize = 1_000;
 pub const COPIES_PER_PAGE: usize = 100;
 /// The code of the refusal of a [`ServerRequest::Release`], if the current ledger has no such release.
 pub const RELEASE_NOT_FOUND: &str = "release_not_found";
+/// Marks a [`Heartbeat::version`] from which the server may still return to its former one. Older nodes would refuse a field for it.
+pub const ON_TRIAL: &str = " (on trial)";
 
 /// A request from a storage server to an authority node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -135,7 +137,7 @@ impl ArchiveFate {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Heartbeat {
-    /// The version of Bursar.
+    /// The version of Bursar. [`ON_TRIAL`] follows it until the process has worked for its probation period.
     pub version: String,
     /// The server's clock time.
     pub now: Timestamp,

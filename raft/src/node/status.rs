@@ -122,7 +122,7 @@ impl NodeStatus {
         let is_up_to_date = |peer: &&PeerStatus| peer.responds() && peer.lag.is_some_and(|lag| lag <= CAUGHT_UP_ENTRIES);
         let peers = self.peers.iter().filter(is_up_to_date).map(|peer| peer.id);
         let up_to_date = peers.chain([self.id]).filter(|node| self.observations.stall(*node).is_none()).collect();
-        Some(ObservedNodes { leader: Some(self.id), up_to_date })
+        Some(ObservedNodes { leader: Some(self.id), up_to_date, ..ObservedNodes::default() })
     }
 }
 
@@ -275,7 +275,10 @@ mod tests {
             observations: Observations::default(),
         };
         let up_to_date = [1, 2, 5].map(AuthorityNodeId).into();
-        assert_eq!(leader.observed_nodes(), Some(ObservedNodes { leader: Some(AuthorityNodeId(1)), up_to_date }));
+        assert_eq!(
+            leader.observed_nodes(),
+            Some(ObservedNodes { leader: Some(AuthorityNodeId(1)), up_to_date, ..ObservedNodes::default() })
+        );
         assert_eq!(NodeStatus { role: RaftRole::Follower, ..leader }.observed_nodes(), None);
     }
 }

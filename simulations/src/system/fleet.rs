@@ -427,6 +427,11 @@ impl Fleet {
         self.location_of(server).host.disks()
     }
 
+    /// Whether a storage server was started with this version, and may still return to its former one.
+    pub(crate) fn is_on_trial(&self, server: ServerId, version: &Version) -> bool {
+        self.location_of(server).programs.is_on_trial(version)
+    }
+
     /// The newest version that the machines of a storage server have ever started.
     pub(crate) fn newest_version_of(&self, server: ServerId) -> Version {
         self.location_of(server).programs.newest_version()

@@ -42,7 +42,7 @@ use bursar_net::{
     Acceptor, ActiveCredentials, Admission, CertificateFiles, Cloned, ConnectionHandler, ConnectionLimits, ConnectionMeter,
     Dialer, FRAME_BYTES_MAX, HostCertificate, HostFacts, Instance, LaneHandler, PeerPort, Shutdown, serve, shutdown_channel,
 };
-use bursar_protocol::StatusUpdate;
+use bursar_protocol::{ON_TRIAL, StatusUpdate};
 use bursar_restic::SharedPort;
 use futures_util::FutureExt;
 use tokio::{
@@ -194,7 +194,8 @@ impl Member {
         let reporting = self.search(FRAME_BYTES_MAX, fleet_projection.subscribe(), successes.clone());
         let following = self.search(FOLLOW_FRAME_BYTES_MAX, fleet_projection.subscribe(), successes.clone());
         let (programs, connections) = (Arc::clone(&environment.programs), [reporting.works(), following.works()]);
-        tasks.spawn("program confirmation", confirm_program(programs, server.upgrades.probation, connections));
+        let (version, reported_version) = watch::channel(format!("{}{ON_TRIAL}", environment.program.version));
+        tasks.spawn("program confirmation", confirm_program(programs, server.upgrades.probation, connections, version));
         let answers = watch::Sender::new(HeartbeatAnswer::default());
         let search = self.search(FRAME_BYTES_MAX, fleet_projection.subscribe(), successes.clone());
         let reporter = Reporter::new(outgoing, search, answers.subscribe(), Arc::clone(&environment.entropy));
@@ -231,7 +232,7 @@ impl Member {
             ),
             outbox: Arc::clone(&outbox),
             heartbeats: HeartbeatSender::new(
-                environment.program.version.clone(),
+                reported_version,
                 Arc::clone(&environment.clock),
                 fleet_projection.subscribe(),
                 disk_usage,
@@ -383,10 +384,12 @@ async fn confirm_program(
     programs: Arc<dyn Programs>,
     probation: Duration,
     connections: [watch::Receiver<bool>; 2],
+    reported_version: watch::Sender<String>,
 ) -> MemberError {
     // If the other tasks have ended, so has the server.
     if wait_until_proven(connections, probation).await.is_ok() {
         bursar_installer::confirm(&*programs).await;
+        reported_version.send_modify(|version| *version = version.replace(ON_TRIAL, ""));
     }
     pending().await
 }

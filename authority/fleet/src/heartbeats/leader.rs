@@ -74,6 +74,13 @@ impl Observations {
         self.current().as_ref().is_some_and(|current| current.monitor.is_answering(server))
     }
 
+    /// Whether a server may still return to its former version by itself. Versions before level 7 do not report that.
+    pub(crate) fn is_on_trial(&self, server: &Server) -> bool {
+        let current = self.current();
+        let last = current.as_ref().and_then(|current| current.heartbeats.get(&server.id));
+        last.is_none_or(|last| last.heartbeat.version != server.facts.program.version.as_str())
+    }
+
     /// The number of reporting servers, and of observed ports.
     pub(crate) fn tally(&self) -> (u64, u64) {
         let current = self.current();

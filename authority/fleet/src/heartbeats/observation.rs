@@ -4,7 +4,7 @@ use std::ops::Not;
 
 use bursar_domain::{ServerGuid, ServerId, Timestamp};
 use bursar_protocol::{
-    Capacity, Heartbeat,
+    Capacity, Heartbeat, ON_TRIAL,
     servers::{ServerObserved, StorePointObserved},
 };
 use serde::{Deserialize, Serialize};
@@ -51,7 +51,7 @@ impl Observation {
         });
         ServerObserved {
             heard_ms_ago: now_ms.saturating_sub(at.0),
-            version: heartbeat.version,
+            version: heartbeat.version.replace(ON_TRIAL, ""),
             position: heartbeat.position.map(|position| position.to_string()),
             store_points: store_points.collect(),
             ports_tried,

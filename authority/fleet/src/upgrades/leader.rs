@@ -55,6 +55,9 @@ async fn take_next_step(tasks: &LeaderTasks<'_>) {
         observed.up_to_date.remove(&row.id);
     }
     let probation_ms = tasks.fleet.config.probation.as_millis() as u64;
+    // The ledger does not record the restart of a server, so its clock alone would confirm a version that keeps crashing.
+    let switched = state.servers().iter().filter(|row| is_on_probation(&state, Machine::Server(row.id)));
+    observed.servers_on_trial = switched.filter(|row| tasks.fleet.observations.is_on_trial(row)).map(|row| row.id).collect();
     match plan(&state, &observed, probation_ms, node.time().ledger) {
         Some(Action::Propose(command)) => tasks.propose(Duty::Upgrade, &state, command, PROPOSAL_TIMEOUT).await,
         Some(Action::TransferLeadership(successor)) => transfer_leadership(tasks, successor).await,

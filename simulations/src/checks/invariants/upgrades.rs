@@ -2,7 +2,7 @@
 //! new upgrade starts only after the work that follows the last one, unless an administrator has accepted that it may last.
 //! `devices-upgraded-last`: devices are upgraded only to what all authority nodes run. `finalized-with-backup`: an upgrade is
 //! finalized only with a verified backup of its installation, unless an administrator has accepted to go without.
-//! `switch-is-permanent`: an authority node has switched only when it cannot return to its former version by itself.
+//! `switch-is-permanent`: a machine has switched only when it cannot return to its former version by itself.
 
 use std::collections::BTreeMap;
 
@@ -135,15 +135,17 @@ fn check_switching(state: &State, fleet: &Fleet) -> Result<(), InvariantViolatio
     Ok(())
 }
 
-/// Versions before level 6 do not tell the leader that they are on trial.
+/// Nodes before level 6 do not tell the leader that they are on trial.
 fn check_switched(state: &State, fleet: &Fleet) -> Result<(), InvariantViolation> {
     let Some(upgrade) = upgrade::current(state) else { return Ok(()) };
-    let on_trial = fleet.authority_nodes.iter().filter(|node| node.is_on_trial(upgrade.target()) && !node.has_lost_data());
-    let mut rows = on_trial.filter_map(|node| state.authority_nodes().get(AuthorityNodeId(node.id())));
-    match rows.find(|row| row.supported >= Level::SIXTH && upgrade.step_of(Machine::AuthorityNode(row.id)) == Some(&Step::Done)) {
-        Some(row) => Err(broken(
+    let nodes = fleet.authority_nodes.iter().filter(|node| node.is_on_trial(upgrade.target()) && !node.has_lost_data());
+    let nodes = nodes.filter_map(|node| state.authority_nodes().get(AuthorityNodeId(node.id())));
+    let nodes = nodes.filter(|row| row.supported >= Level::SIXTH).map(|row| Machine::AuthorityNode(row.id));
+    let servers = fleet.planned_servers(state).filter(|row| fleet.is_on_trial(row.id, upgrade.target()));
+    match nodes.chain(servers.map(|row| Machine::Server(row.id))).find(|machine| upgrade.step_of(*machine) == Some(&Step::Done)) {
+        Some(machine) => Err(broken(
             "switch-is-permanent",
-            format!("{} counts as switched in {}, but version {} is still on trial", row.id, upgrade.id, upgrade.target()),
+            format!("{machine} counts as switched in {}, but version {} is still on trial", upgrade.id, upgrade.target()),
         )),
         None => Ok(()),
     }

@@ -19,8 +19,8 @@ const INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 /// Sends the heartbeats of a server.
 pub(super) struct HeartbeatSender {
-    /// The version of the running program.
-    version: String,
+    /// See [`Heartbeat::version`].
+    version: watch::Receiver<String>,
     clock: Arc<dyn WallClock>,
     fleet_projection: watch::Receiver<FleetProjection>,
     disk_usage: Arc<DiskUsage>,
@@ -33,7 +33,7 @@ pub(super) struct HeartbeatSender {
 
 impl HeartbeatSender {
     pub(super) fn new(
-        version: String,
+        version: watch::Receiver<String>,
         clock: Arc<dyn WallClock>,
         fleet_projection: watch::Receiver<FleetProjection>,
         disk_usage: Arc<DiskUsage>,
@@ -87,7 +87,7 @@ impl HeartbeatSender {
 
     fn heartbeat(&self, probe_reports: Vec<ProbeReport>) -> Heartbeat {
         Heartbeat {
-            version: self.version.clone(),
+            version: self.version.borrow().clone(),
             now: Timestamp(self.clock.now_unix_ms()),
             position: self.fleet_projection.borrow().position(),
             store_points: self.disk_usage.capacities(self.level.get()),

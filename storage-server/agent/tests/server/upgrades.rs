@@ -11,7 +11,7 @@ use bursar_domain::{
     upgrade::{Failure, Report},
 };
 use bursar_installer::{FailedSwitch, FixedProgram, InstallError, Programs, ReleasedProgram};
-use bursar_protocol::{AssignedStep, Assignment, ServerRequest, ServerResponse, SignedRelease, StatusUpdate};
+use bursar_protocol::{AssignedStep, Assignment, ON_TRIAL, ServerRequest, ServerResponse, SignedRelease, StatusUpdate};
 use tokio::{
     sync::watch,
     time::{Instant, sleep},
@@ -143,7 +143,10 @@ async fn version_is_confirmed_after_its_probation_period() {
     let mut confirmed = programs.0.subscribe();
     let _running = machine.run_in(Environment { programs, ..machine.environment() }).await;
     let mut control = node.control_connection().await;
-    tokio::spawn(async move { control.heartbeat_until(|_| false).await });
+    let end_of_trial = tokio::spawn(async move {
+        control.heartbeat_until(|heartbeat| !heartbeat.version.ends_with(ON_TRIAL)).await;
+        Instant::now()
+    });
 
     // The event feed works, but not long enough.
     let fleet = fleet(&[1]);
@@ -169,4 +172,5 @@ async fn version_is_confirmed_after_its_probation_period() {
         confirmed = confirmed.wait_for(|confirmed| *confirmed) => assert!(confirmed.is_ok()),
     }
     assert!(begun.elapsed() >= PROBATION, "{:?}", begun.elapsed());
+    assert!(end_of_trial.await.unwrap() >= begun + PROBATION);
 }
