@@ -152,6 +152,10 @@ impl Programs for InstalledPrograms {
         self.run(MachinePrograms::confirm).await
     }
 
+    async fn is_on_trial(&self) -> bool {
+        self.run(|machine| Ok(machine.selection()?.is_on_trial(&machine.running))).await.unwrap_or(true)
+    }
+
     async fn failed_switch(&self) -> Result<Option<FailedSwitch>, InstallError> {
         self.run(|machine| Ok(machine.selection()?.failed)).await
     }

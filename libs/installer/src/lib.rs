@@ -88,6 +88,11 @@ pub trait Programs: Send + Sync + 'static {
     /// Makes the running version permanent if it is on trial, and deletes versions that are not needed any more.
     async fn confirm(&self) -> Result<(), InstallError>;
 
+    /// Whether the machine may still return from the running version to its former one. In doubt, it may.
+    async fn is_on_trial(&self) -> bool {
+        false
+    }
+
     /// The last switch that failed, until it is forgotten or another one is recorded.
     async fn failed_switch(&self) -> Result<Option<FailedSwitch>, InstallError>;
 

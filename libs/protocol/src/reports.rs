@@ -137,7 +137,7 @@ impl ArchiveFate {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Heartbeat {
-    /// The version of Bursar. [`ON_TRIAL`] follows it until the process has worked for its probation period.
+    /// The version of Bursar. [`ON_TRIAL`] follows it from a switch until the process has worked for its probation period.
     pub version: String,
     /// The server's clock time.
     pub now: Timestamp,

@@ -194,7 +194,8 @@ impl Member {
         let reporting = self.search(FRAME_BYTES_MAX, fleet_projection.subscribe(), successes.clone());
         let following = self.search(FOLLOW_FRAME_BYTES_MAX, fleet_projection.subscribe(), successes.clone());
         let (programs, connections) = (Arc::clone(&environment.programs), [reporting.works(), following.works()]);
-        let (version, reported_version) = watch::channel(format!("{}{ON_TRIAL}", environment.program.version));
+        let mark = if programs.is_on_trial().await { ON_TRIAL } else { "" };
+        let (version, reported_version) = watch::channel(format!("{}{mark}", environment.program.version));
         tasks.spawn("program confirmation", confirm_program(programs, server.upgrades.probation, connections, version));
         let answers = watch::Sender::new(HeartbeatAnswer::default());
         let search = self.search(FRAME_BYTES_MAX, fleet_projection.subscribe(), successes.clone());

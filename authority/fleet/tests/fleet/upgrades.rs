@@ -12,14 +12,14 @@ use bursar_domain::{
 };
 use bursar_fleet::{assignment, server_assignment, signed_release};
 use bursar_net::Lane;
-use bursar_protocol::{AssignedStep, Assignment, FeedItem, ServerRequest, ServerResponse, StatusUpdate};
+use bursar_protocol::{AssignedStep, Assignment, FeedItem, Heartbeat, ON_TRIAL, ServerRequest, ServerResponse, StatusUpdate};
 use bursar_testing::{
     ADMINISTRATOR, Founding, LICENSE_KEY, Ledger, create_site, first_token, node_facts, server_program, submission,
 };
 
 use crate::{
     cluster::{Cluster, DESTINATION},
-    machine::{Joined, PORTS},
+    machine::{Joined, PORTS, heartbeat},
 };
 
 const NODE: AuthorityNodeId = AuthorityNodeId(1);
@@ -320,7 +320,12 @@ async fn server_that_has_missed_an_upgrade_gets_no_events() {
     while !matches!(feed.next().await, FeedItem::Ended { .. }) {}
     let refused = joined.dial(1, Lane::Follow).await.err().unwrap().to_string();
     assert!(refused.contains("excluded from upgrade 1, and gets no events until it runs version 0.1.0"), "{refused}");
-    assert!(joined.dial(1, Lane::Control).await.is_ok());
+    first.node.wait_for_state(|state| upgrade::current(state).is_none().then_some(())).await;
+    for version in [RELEASED.to_owned(), format!("{RELEASED}{ON_TRIAL}")] {
+        let heartbeat = Box::new(Heartbeat { version, ..heartbeat(&cluster.clock) });
+        let answer = joined.call(1, ServerRequest::Heartbeat { heartbeat, reported: Vec::new() }).await;
+        assert!(matches!(answer, ServerResponse::HeartbeatReceived { assignment: Some(_), .. }), "{answer:?}");
+    }
     announce("former", FORMER).await;
     assert!(joined.dial(1, Lane::Follow).await.is_ok());
     first.stop().await;

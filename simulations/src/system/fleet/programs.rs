@@ -391,6 +391,10 @@ impl Programs for SimulatedPrograms {
         Ok(())
     }
 
+    async fn is_on_trial(&self) -> bool {
+        self.running.is_on_trial
+    }
+
     async fn failed_switch(&self) -> Result<Option<FailedSwitch>, InstallError> {
         Ok(self.running.selection()?.failed)
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bursar_domain::{Level, store_point::Report};
-use bursar_protocol::{ON_TRIAL, ServerRequest, ServerResponse, StatusUpdate};
+use bursar_protocol::{ServerRequest, ServerResponse, StatusUpdate};
 use tokio::time::Instant;
 
 use crate::support::*;
@@ -20,7 +20,7 @@ async fn heartbeats_use_the_interval_of_the_authority() {
         let number = loop {
             match control.next_request().await {
                 (number, ServerRequest::Heartbeat { heartbeat, .. }) => {
-                    assert_eq!(heartbeat.version, format!("{}{ON_TRIAL}", machine.connection_string.version));
+                    assert_eq!(heartbeat.version, machine.connection_string.version);
                     break number;
                 }
                 (number, _) => control.answer(number, update_recorded()).await,

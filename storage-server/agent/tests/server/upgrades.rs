@@ -52,6 +52,10 @@ impl Programs for RecordedConfirmation {
         Ok(())
     }
 
+    async fn is_on_trial(&self) -> bool {
+        !*self.0.borrow()
+    }
+
     async fn failed_switch(&self) -> Result<Option<FailedSwitch>, InstallError> {
         FixedProgram.failed_switch().await
     }
