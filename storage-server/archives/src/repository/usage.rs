@@ -120,7 +120,7 @@ impl Catalogue {
         let lost_max: u64 =
             self.timeline().days().filter(|day| day.last > after && day.first <= end).map(|day| day.pack_bytes).sum();
         // The prune after a `forget` can take any share of the data, but not all.
-        let factor = if days_deleted.is_empty() { DATA_FACTOR } else { u64::MAX };
+        let factor = if snapshots().any(|snapshot| is_deleted(&snapshot)) { u64::MAX } else { DATA_FACTOR };
         let mut lost: u64 = 0;
         let mut left: u64 = 0;
         for pack in self.of_kind(ObjectKind::Data) {
@@ -208,6 +208,12 @@ mod tests {
         let forgotten = (Snapshots, 1, 1, Some(5));
         assert!(!has_mass_deletion(&[SNAPSHOT, forgotten, (Data, 1_000, 1, Some(5)), (Data, 1, 2, None)]));
         assert!(has_mass_deletion(&[SNAPSHOT, forgotten, (Data, 1_000, 1, Some(5)), (Data, 1, 2, Some(5))]));
+    }
+
+    #[test]
+    fn large_backup_may_be_forgotten_at_once() {
+        let mistake = [(Snapshots, 1, 5, Some(5)), (Data, 1_000, 5, Some(5))];
+        assert!(!has_mass_deletion(&[&[SNAPSHOT, (Data, 1, 2, None)], &mistake[..]].concat()));
     }
 
     #[test]
