@@ -348,7 +348,7 @@ async fn rollback_of_a_stale_home_hides_no_backup_of_its_successor() {
 }
 
 async fn undone_rollback(home: &Server) -> Option<Timestamp> {
-    home.disk.store.usage(&terms(HOME, Access::Backup)).await.unwrap().undone_rollback
+    home.disk.store.usage(&terms(HOME, Access::Backup)).await.unwrap().undone_rollback.map(|rollback| rollback.to)
 }
 
 /// The home returns to the state before the rollback of an index. Only the mirror has that rollback. Returns its target.
@@ -391,6 +391,24 @@ async fn home_reports_each_rollback_that_a_join_has_undone() {
     roll_back(&sites.source, targets[0]).await;
 
     assert_eq!(undone_rollback(&sites.source).await, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn missed_rollback_from_the_future_hides_no_later_backup() {
+    let mut sites = with_journals().await;
+    let first = put(&sites.source, Data, "first", 10).await;
+    mirror(&sites).await;
+    let earlier = sites.source.disk.snapshot();
+    let target = sites.source.clock.now();
+    sites.source.disk.store.roll_back(&terms(HOME, Access::Backup), target, target.plus_ms(3_600_000)).await.unwrap();
+    mirror(&sites).await;
+    sites.source.disk.roll_back(&earlier);
+    lose_duplicate_inventories(&mut sites.source);
+    let snapshot = put(&sites.source, Snapshots, "later", 10).await;
+
+    mirror(&sites).await;
+
+    assert_eq!(listed(&sites.source).await, [first, snapshot]);
 }
 
 /// The rollback changes no object, and the clock of the next home is behind.
