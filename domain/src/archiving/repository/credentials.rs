@@ -263,7 +263,7 @@ pub(crate) fn continue_from(draft: &mut Draft<'_>, id: ArchiveId, lost: &Archive
         loss::record(draft, id, loss);
     }
     // After a promotion in place, the device backs up to the mirror.
-    if repository.awaits_credential && !lost.was_replaced(lost.home.copy) {
+    if (repository.awaits_credential || repository.awaits_backup) && !lost.was_replaced(lost.home.copy) {
         emit(draft, id, Event::CredentialNeeded);
     }
 }

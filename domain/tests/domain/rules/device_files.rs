@@ -492,6 +492,12 @@ fn returning_disk_locks_out_the_files_of_a_new_archive() {
 
     assert_eq!(fleet.state().archives().find(&(lost.device, lost.destination)).map(|row| row.guid), Some(lost.guid));
     assert_eq!(locked_out(&fleet), "laptop-1");
+
+    // Neither the backup on that disk nor a read shows that the device can back up.
+    let returned = fleet.state().archives().find(&(lost.device, lost.destination)).expect("the archive").id;
+    fleet.report_usage(returned, Usage { snapshots: 1, last_snapshot: Some(fleet.now), ..fleet.repository(returned).usage });
+    fleet.use_credential(returned, 1, Presented::Unknown);
+    assert_eq!(locked_out(&fleet), "laptop-1");
 }
 
 #[test]
