@@ -56,9 +56,19 @@ pub struct Usage {
     /// The ID of the credential that has made the last backup, if that is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_credential: Option<u32>,
-    /// The target of the latest rollback that a join of two copies has undone. An earlier one can stay undone, as an operator has decided.
+    /// The latest rollback that a join of two copies has undone. An earlier one can stay undone, as an operator has decided.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub undone_rollback: Option<Timestamp>,
+    pub undone_rollback: Option<UndoneRollback>,
+}
+
+/// A later one is greater.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct UndoneRollback {
+    /// When it was carried out.
+    pub at: Timestamp,
+    pub to: Timestamp,
 }
 
 /// `restic tag` and `restic rewrite --forget` store a snapshot, and then delete the one that it replaces. So a snapshot counts as a
@@ -202,8 +212,9 @@ pub(crate) fn record_usage(draft: &mut Draft<'_>, id: ArchiveId, mut usage: Usag
     if let Some(detail) = loss {
         alert::raise_incident(draft, Kind::SnapshotsVanished, id.into(), Reason::NotDeleted, &detail);
     }
-    if let Some(target) = usage.undone_rollback.filter(|target| Some(*target) != former.undone_rollback) {
-        let detail = format!("it had returned the repository to {target:#}");
+    // After a rollback is repeated, the home reports an earlier one again.
+    if let Some(rollback) = usage.undone_rollback.filter(|rollback| Some(*rollback) > former.undone_rollback) {
+        let detail = format!("it had returned the repository to {:#}", rollback.to);
         alert::raise_incident(draft, Kind::RollbackUndone, id.into(), Reason::CopiesJoined, &detail);
     }
 }

@@ -9,7 +9,7 @@ use bursar_domain::{
     device, invariants,
     mirror::Target,
     notification,
-    repository::{self, ClientReport, Healing, JournalHead, Loss, Terms, Usage},
+    repository::{self, ClientReport, Healing, JournalHead, Loss, Terms, UndoneRollback, Usage},
 };
 use bursar_testing::{ADMINISTRATOR, Fleet};
 
@@ -254,7 +254,8 @@ fn undone_rollback_is_reported_once_and_holds_the_trash() {
     let mut fleet = with_mirror(three_snapshots());
     let mirror = fleet.mirror_of(ARCHIVE);
     let deleted = Timestamp(3_500);
-    let joined = Usage { last_deletion: Some(deleted), undone_rollback: Some(Timestamp(2_000)), ..usage(3, 3_000) };
+    let rollback_to = |to| Some(UndoneRollback { at: Timestamp(to + 100), to: Timestamp(to) });
+    let joined = Usage { last_deletion: Some(deleted), undone_rollback: rollback_to(2_000), ..usage(3, 3_000) };
     fleet.report_usage(ARCHIVE, joined);
     fleet.report_usage(mirror, joined);
     fleet.wait_ms(400 * DAY_MS);
@@ -268,6 +269,10 @@ fn undone_rollback_is_reported_once_and_holds_the_trash() {
     fleet.settle();
     assert_eq!(firing(&fleet, Kind::RollbackUndone, ARCHIVE), None);
     assert_eq!([ARCHIVE, mirror].map(|id| fleet.repository(id).trash.horizon), [deleted; 2]);
+
+    // The operator repeats it. An earlier rollback stays undone.
+    fleet.report_usage(ARCHIVE, Usage { undone_rollback: rollback_to(1_000), ..fleet.repository(ARCHIVE).usage });
+    assert_eq!(firing(&fleet, Kind::RollbackUndone, ARCHIVE), None);
 }
 
 #[test]

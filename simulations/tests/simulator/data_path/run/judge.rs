@@ -81,7 +81,7 @@ impl Run {
             return Ok(());
         }
         match self.fleet.usage().await.map_err(|refusal| refusal.to_string())?.undone_rollback {
-            Some(target) => Err(format!("without a join, the home reports that the rollback to {target} is undone")),
+            Some(rollback) => Err(format!("without a join, the home reports that the rollback to {} is undone", rollback.to)),
             None => Ok(()),
         }
     }

@@ -5,13 +5,13 @@ use std::{collections::BTreeSet, io, sync::Arc};
 use bursar_domain::{
     Timestamp,
     archive::CopyId,
-    repository::{KeptPoints, Terms, Usage},
+    repository::{KeptPoints, Terms, UndoneRollback, Usage},
 };
 use bursar_protocol::{ArchiveRefusal, ObjectKind, ObjectName};
 
 use crate::{
     ArchiveStore,
-    state::{Catalogue, Object},
+    state::{Catalogue, Object, Rollback},
     store::LockedCopy,
 };
 
@@ -75,7 +75,7 @@ impl ArchiveStore {
             let received_bytes = doubt.map_or(usage.received_bytes, |doubt| copy.catalogue().received_with(doubt.last_backup));
             let undone = copy.state().history().and_then(|history| copy.catalogue().undone_rollback(&history.rollbacks));
             Usage {
-                undone_rollback: undone.map(|rollback| rollback.to),
+                undone_rollback: undone.map(|Rollback { at, to }| UndoneRollback { at, to }),
                 head: copy.durable_head(),
                 gap_until,
                 doubt,
