@@ -77,11 +77,13 @@ impl Alarms {
     }
 }
 
-/// A node can be replaced just after another one has joined, and before a server has learned of that.
+/// A node can be replaced or stop just after another one has joined, and before a server has learned of that.
 fn has_lost_all_known_nodes(fleet: &Fleet, server: ServerId, within_ms: u64, fault_context: &dyn FaultContext) -> bool {
     let Ok(Some(saved)) = fleet.stored_projection(server) else { return false };
     let Ok(known) = decode::<Projection>(&saved.projection) else { return false };
-    known.authority.values().all(|node| fault_context.has_replaced_node(node.control.host(), within_ms))
+    let runs_on = |host| fleet.authority_nodes.iter().any(|node| node.location.host.name() == host && node.running().is_some());
+    let mut hosts = known.authority.values().map(|node| node.control.host());
+    hosts.all(|host| !runs_on(host) || fault_context.has_replaced_node(host, within_ms))
 }
 
 fn check_silence(
