@@ -555,7 +555,11 @@ fn apply(repository: &mut Repository, event: &Event, now: Timestamp) {
             batch.iter().for_each(|batch| trash.add(*batch));
             if usage.has_other_backup_than(&repository.usage) {
                 repository.last_backup_at = usage.last_backup().map(|arrival| arrival.min(now));
-                repository.awaits_backup &= !lockout::is_backup_of_valid_credential(repository, usage);
+                if lockout::is_backup_of_valid_credential(repository, usage) {
+                    repository.awaits_backup = false;
+                    // A server reports the same use of a credential only once an hour.
+                    repository.awaits_credential = false;
+                }
             }
             repository.usage = *usage;
         }

@@ -129,11 +129,11 @@ pub fn of_archive<'s>(state: &'s State, archive: &'s Archive) -> Vec<Lockout<'s>
 }
 
 /// A rollback and a failback change the last backup too, but to one that an earlier credential has made. A home that has restarted
-/// does not know the credential, nor does that of an adopted copy.
+/// does not know the credential. The first report of an adopted copy has an old backup.
 pub(super) fn is_backup_of_valid_credential(repository: &Repository, usage: &Usage) -> bool {
     let has_used_its_files = !repository.awaits_credential && !repository.awaits_former_files;
     repository.writers().any(|writer| match usage.backup_credential {
-        Some(id) => id == writer.id,
+        Some(id) => id == writer.id && (has_used_its_files || repository.usage != Usage::EMPTY),
         None => Some(writer.issued_at) < repository.last_backup_at && has_used_its_files,
     })
 }

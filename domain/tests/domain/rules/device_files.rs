@@ -501,6 +501,26 @@ fn returning_disk_locks_out_the_files_of_a_new_archive() {
 }
 
 #[test]
+fn backup_ends_a_lockout_without_a_report_of_its_use() {
+    let mut fleet = two_laptops();
+    let lost = fleet.archive(FIRST).clone();
+    fleet.set_condition(StorePointId(1), MISSING);
+    fleet.run(ADMINISTRATOR, store_point::Command::Abandon { store_point: StorePointId(1) });
+    fleet.settle();
+    fleet.run(ADMINISTRATOR, fleet.issuance(Holder::Device(lost.device), StorePointId(2), Access::Backup));
+    fleet.survey(StorePointId(2), [(lost.home.copy, Fleet::contents("1"))]);
+    let returned = fleet.state().archives().find(&(lost.device, lost.destination)).expect("the archive").id;
+
+    // The first backup is the one on that disk.
+    for (snapshots, expected) in [(1, "laptop-1"), (2, "")] {
+        fleet.wait_ms(1_000);
+        let former = fleet.repository(returned).usage;
+        fleet.report_usage(returned, Usage { snapshots, last_snapshot: Some(fleet.now), backup_credential: Some(1), ..former });
+        assert_eq!(locked_out(&fleet), expected);
+    }
+}
+
+#[test]
 fn device_needs_its_lost_archive_again_after_a_purge() {
     let mut fleet = two_laptops();
     let device = fleet.archive(FIRST).device;

@@ -212,9 +212,9 @@ impl History {
         runs.chain(rollbacks).chain(corrected).chain(points).chain(own).chain(forgotten).chain([Fact::Horizon(self.horizon)])
     }
 
-    /// Whether a time in the name of a file, or in another copy, can be that of a clock that was ahead.
-    pub(crate) fn may_be_corrected(&self, time: Timestamp) -> bool {
-        self.corrected.as_ref().is_some_and(|times| times.contains(&time))
+    /// Whether the time in the name of a file can be that of a clock that was ahead.
+    pub(super) fn may_be_corrected(&self, file: Stored) -> bool {
+        self.corrected.as_ref().is_some_and(|times| times.contains(&file.arrived))
     }
 
     /// The latest time that a correction has moved.
