@@ -82,8 +82,9 @@ fn has_lost_all_known_nodes(fleet: &Fleet, server: ServerId, within_ms: u64, fau
     let Ok(Some(saved)) = fleet.stored_projection(server) else { return false };
     let Ok(known) = decode::<Projection>(&saved.projection) else { return false };
     let runs_on = |host| fleet.authority_nodes.iter().any(|node| node.location.host.name() == host && node.running().is_some());
-    let mut hosts = known.authority.values().map(|node| node.control.host());
-    hosts.all(|host| !runs_on(host) || fault_context.has_replaced_node(host, within_ms))
+    let hosts = Vec::from_iter(known.authority.values().map(|node| node.control.host()));
+    let lacks_a_node = fleet.authority_nodes.iter().any(|node| !hosts.contains(&node.location.host.name()));
+    hosts.into_iter().all(|host| (lacks_a_node && !runs_on(host)) || fault_context.has_replaced_node(host, within_ms))
 }
 
 fn check_silence(
