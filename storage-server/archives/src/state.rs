@@ -326,7 +326,7 @@ impl State {
     /// Its put may have been acknowledged if it is newer than the last record, or if the journal `has_gaps`. Any other file belongs to
     /// a sync that has not ended, or has returned with an older disk after its expiry.
     pub(crate) fn periods_of_unrecorded(&self, file: Stored, has_gaps: bool) -> Periods {
-        let is_name_right = !self.history().is_some_and(|history| history.may_be_corrected(file.arrived));
+        let is_name_right = !self.history().is_some_and(|history| history.may_be_corrected(file));
         let is_newer = file.arrived >= self.catalogue.latest && is_name_right && self.head().partial.is_none();
         let is_known = self.catalogue.counterpart(file).is_some() || self.has_given_up(file);
         if (has_gaps || is_newer) && !is_known {

@@ -172,17 +172,19 @@ fn configurations(state: &State) -> Vec<ObjectInfo> {
 /// Otherwise the join would undo them. But a backup that `state` has taken since can need any of its objects, and must not be lost.
 /// It is safe if `other` has it too, unless `other` has also missed a rollback. The home
 /// [reports](crate::state::Catalogue::undone_rollback) a rollback that a join has undone, and an operator decides.
-fn missed_rollbacks(state: &State, other: &State, now: Timestamp) -> Vec<Rollback> {
+fn missed_rollbacks(state: &State, other: &State, is_in_use: bool) -> Vec<Rollback> {
     let Some((own, of_other)) = state.history().zip(other.history()) else { return Vec::new() };
     let Some(first) = of_other.rollbacks.difference(&own.rollbacks).next() else { return Vec::new() };
     let rollbacks = Vec::from_iter(own.rollbacks.union(&of_other.rollbacks).filter(|rollback| *rollback >= first).copied());
     let has_other_missed_none = own.rollbacks.is_subset(&of_other.rollbacks);
-    // The time of a clock that was ahead does not tell which came first.
-    let is_time_right = first.at <= now && !own.may_be_corrected(first.at);
     let is_safe = |object: Object<'_>| {
         let is_earlier = object.arrived() <= first.at;
-        let is_known = other.catalogue().counterpart(object.file).is_some();
-        if is_known { is_earlier || has_other_missed_none } else { is_earlier && is_time_right }
+        if other.catalogue().counterpart(object.file).is_some() {
+            return is_earlier || has_other_missed_none;
+        }
+        // What only the copy in use has got is newer, also if the clock of the rollback was ahead.
+        let other_may_have_had_it = object.arrived() <= other.horizon() || other.has_given_up(object.file);
+        is_earlier && (other_may_have_had_it || !is_in_use)
     };
     let are_possible = rollbacks.iter().all(|rollback| rollback.to >= own.horizon || own.points.contains_key(&rollback.to))
         && shared(state).all(is_safe);
@@ -215,10 +217,10 @@ impl Planner<'_> {
             check_same_repository(&configurations(own), &configurations(&offer.state))?;
         }
         let is_join = mode == Mode::Join;
-        let now = self.retention.now;
-        let missed_by_own = if is_join && !self.is_locked { missed_rollbacks(own, &offer.state, now) } else { Vec::new() };
-        let may_roll_back_peer = is_join && self.peer_role != PeerRole::Successor;
-        let missed_by_peer = if may_roll_back_peer { missed_rollbacks(&offer.state, own, now) } else { Vec::new() };
+        let is_own_in_use = self.peer_role != PeerRole::Successor;
+        let missed_by_own =
+            if is_join && !self.is_locked { missed_rollbacks(own, &offer.state, is_own_in_use) } else { Vec::new() };
+        let missed_by_peer = if is_join && is_own_in_use { missed_rollbacks(&offer.state, own, false) } else { Vec::new() };
         let damaged_at_peer = offer.damaged.iter().filter_map(Stored::parse).map(Stored::upload).collect();
         let mut plan =
             Plan { damaged_at_peer, new_points: self.new_points(), ended_points: self.ended_points(), ..Plan::default() };

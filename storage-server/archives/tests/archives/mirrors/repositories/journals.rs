@@ -394,7 +394,7 @@ async fn home_reports_each_rollback_that_a_join_has_undone() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn missed_rollback_from_the_future_hides_no_later_backup() {
+async fn missed_rollback_from_a_wrong_clock_hides_no_later_backup() {
     let mut sites = with_journals().await;
     let first = put(&sites.source, Data, "first", 10).await;
     mirror(&sites).await;
@@ -405,6 +405,7 @@ async fn missed_rollback_from_the_future_hides_no_later_backup() {
     sites.source.disk.roll_back(&earlier);
     lose_duplicate_inventories(&mut sites.source);
     let snapshot = put(&sites.source, Snapshots, "later", 10).await;
+    tokio::time::advance(Duration::from_hours(2)).await;
 
     mirror(&sites).await;
 
