@@ -95,7 +95,7 @@ pub(crate) use terms::{record_lost_terms, record_receipt, refresh_terms, reissue
 pub(crate) use trash::set_restic_settings;
 pub use trash::{Batch, Rollback, Trash};
 #[doc(hidden)]
-pub use usage::{Doubt, JournalHead, UndoneRollback};
+pub use usage::{Doubt, JournalHead, PastRollback};
 pub use usage::{Reporter, Usage};
 pub(crate) use usage::{has_lost_changes, has_undone_rollback, record_usage};
 

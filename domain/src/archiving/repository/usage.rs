@@ -58,14 +58,14 @@ pub struct Usage {
     pub backup_credential: Option<u32>,
     /// The latest rollback that a join of two copies has undone. An earlier one can stay undone, as an operator has decided.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub undone_rollback: Option<UndoneRollback>,
+    pub undone_rollback: Option<PastRollback>,
 }
 
-/// A later one is greater.
+/// A rollback that a home has carried out. A later one is greater.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct UndoneRollback {
+pub struct PastRollback {
     /// When it was carried out.
     pub at: Timestamp,
     pub to: Timestamp,

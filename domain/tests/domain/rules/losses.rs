@@ -9,7 +9,7 @@ use bursar_domain::{
     device, invariants,
     mirror::Target,
     notification,
-    repository::{self, ClientReport, Healing, JournalHead, Loss, Terms, UndoneRollback, Usage},
+    repository::{self, ClientReport, Healing, JournalHead, Loss, PastRollback, Terms, Usage},
 };
 use bursar_testing::{ADMINISTRATOR, Fleet};
 
@@ -254,7 +254,7 @@ fn undone_rollback_is_reported_once_and_holds_the_trash() {
     let mut fleet = with_mirror(three_snapshots());
     let mirror = fleet.mirror_of(ARCHIVE);
     let deleted = Timestamp(3_500);
-    let rollback_to = |to| Some(UndoneRollback { at: Timestamp(to + 100), to: Timestamp(to) });
+    let rollback_to = |to| Some(PastRollback { at: Timestamp(to + 100), to: Timestamp(to) });
     let joined = Usage { last_deletion: Some(deleted), undone_rollback: rollback_to(2_000), ..usage(3, 3_000) };
     fleet.report_usage(ARCHIVE, joined);
     fleet.report_usage(mirror, joined);

@@ -46,11 +46,7 @@ pub(crate) struct Head {
     pub(crate) partial: Option<Position>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Rollback {
-    pub(crate) at: Timestamp,
-    pub(crate) to: Timestamp,
-}
+pub(crate) type Rollback = bursar_domain::repository::PastRollback;
 
 #[derive(Clone, Copy)]
 pub(crate) enum Fact {

@@ -5,13 +5,13 @@ use std::{collections::BTreeSet, io, sync::Arc};
 use bursar_domain::{
     Timestamp,
     archive::CopyId,
-    repository::{KeptPoints, Terms, UndoneRollback, Usage},
+    repository::{KeptPoints, Terms, Usage},
 };
 use bursar_protocol::{ArchiveRefusal, ObjectKind, ObjectName};
 
 use crate::{
     ArchiveStore,
-    state::{Catalogue, Object, Rollback},
+    state::{Catalogue, Object},
     store::LockedCopy,
 };
 
@@ -73,9 +73,9 @@ impl ArchiveStore {
             let gap_until = copy.state().gap_until().filter(|until| *until > terms.trash_horizon);
             let doubt = copy.session.rewrites.doubt(usage.last_snapshot);
             let received_bytes = doubt.map_or(usage.received_bytes, |doubt| copy.catalogue().received_with(doubt.last_backup));
-            let undone = copy.state().history().and_then(|history| copy.catalogue().undone_rollback(&history.rollbacks));
+            let undone_rollback = copy.state().history().and_then(|history| copy.catalogue().undone_rollback(&history.rollbacks));
             Usage {
-                undone_rollback: undone.map(|Rollback { at, to }| UndoneRollback { at, to }),
+                undone_rollback,
                 head: copy.durable_head(),
                 gap_until,
                 doubt,
