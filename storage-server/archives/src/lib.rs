@@ -48,7 +48,7 @@ mod sync;
 pub use client::{ArchiveClient, ClientError, Endpoint, describe};
 pub use copy::{Copied, CopyError, OnDamage, Source, copy, copy_with};
 pub use leftover::{Pair, read_back, repair};
-pub use merge::merge;
+pub use merge::{merge, merge_at};
 pub use mirror::{LinkFiles, MirrorHost, Mirrors, Repaired};
 pub use own_files::{Issued, OwnFiles};
 pub use repository::{

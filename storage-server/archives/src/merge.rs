@@ -6,11 +6,12 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use bursar_domain::{
-    Hash,
+    Hash, Timestamp,
     archive::{CopyId, Generation},
     store_point::Quota,
 };
 use bursar_macros::boxed;
+use bursar_net::{SystemClock, WallClock};
 use bursar_protocol::{
     ArchiveRefusal, ArchiveRefusalCode as Code, MergeTerms, OBJECT_NAME_BYTES_MAX, ObjectInfo, ObjectKey, ObjectName,
 };
@@ -21,15 +22,27 @@ use crate::{
     legacy,
     state::Stored,
     store::Limits,
-    sync::{PeerRole, Replica},
+    sync::{PeerRole, Replica, Retention},
 };
 
-/// Seals the leftover, and has the home take over its objects. It can be repeated.
+/// Like [`merge_at`], with the clock of the system. It is part of the released API.
 #[boxed]
 pub async fn merge(pair: Pair, terms: MergeTerms, home: Source, leftover: &ArchiveStore) -> Result<(), ClientError> {
+    merge_at(pair, terms, home, leftover, Timestamp(SystemClock.now_unix_ms())).await
+}
+
+/// Seals the leftover, and has the home take over its objects. It can be repeated. A local home judges the age of locks by `now`.
+#[boxed]
+pub async fn merge_at(
+    pair: Pair,
+    terms: MergeTerms,
+    home: Source,
+    leftover: &ArchiveStore,
+    now: Timestamp,
+) -> Result<(), ClientError> {
     leftover.seal_leftover(pair.leftover.copy, terms.fence).await?;
     match home {
-        Source::Local(home) => take_over(pair, terms, Source::Local(leftover.clone()), &home).await,
+        Source::Local(home) => take_over(pair, terms, Source::Local(leftover.clone()), &home, now).await,
         remote => SourceClient::of_pair(remote, pair, pair.home).merge(terms).await,
     }
 }
@@ -42,7 +55,13 @@ impl ArchiveStore {
 }
 
 /// The home's part of a merge. Objects that the leftover has lost become damage of the home, so that their loss is noticed.
-pub(crate) async fn take_over(pair: Pair, terms: MergeTerms, leftover: Source, home: &ArchiveStore) -> Result<(), ClientError> {
+pub(crate) async fn take_over(
+    pair: Pair,
+    terms: MergeTerms,
+    leftover: Source,
+    home: &ArchiveStore,
+    now: Timestamp,
+) -> Result<(), ClientError> {
     let (mut leftover, copy) = (SourceClient::of_pair(leftover, pair, pair.leftover), pair.home.copy);
     home.prepare_merge(copy).await?;
     // The objects are in the fleet already, so a quota must not keep them from their archive.
@@ -54,7 +73,9 @@ pub(crate) async fn take_over(pair: Pair, terms: MergeTerms, leftover: Source, h
         let format = home.in_copy(copy, move |copy| Ok(copy.state().format_beside(of_other))).await?;
         let store = home.clone();
         let guard = Arc::new(move || store.check_seal(copy, terms.fence));
-        let replica = Replica { guard, peer_role: PeerRole::FormerHome, ..Replica::begin(home, copy, format, limits).await };
+        let retention = Retention { now, ..Retention::default() };
+        let replica =
+            Replica { guard, retention, peer_role: PeerRole::FormerHome, ..Replica::begin(home, copy, format, limits).await };
         return Ok(replica.take_from(&mut leftover.peer, other, terms.fence).await?);
     }
     legacy::merge::take_over(&mut leftover, home, copy, terms.fence, limits).await

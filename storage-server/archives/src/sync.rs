@@ -264,9 +264,11 @@ impl Replica<'_> {
             drop(offer);
             return self.take_other_format(peer, fence).await;
         }
+        let retention = self.retention;
         let has_all = move |copy: &mut LockedCopy<'_>| {
             let own = copy.state();
-            Ok(own.includes(head) && offer.is_none_or(|offer| has_all_of(own, &offer.state, head, is_merge)))
+            let lacks_lock = is_merge && offer.as_ref().is_some_and(|offer| retention.lacks_live_lock(own, &offer.state));
+            Ok(own.includes(head) && !lacks_lock && offer.is_none_or(|offer| has_all_of(own, &offer.state, head)))
         };
         if self.change(has_all).await? {
             // A prune that has listed the snapshots of a former home can continue here.
@@ -351,7 +353,7 @@ impl Replica<'_> {
             baseline.check(own)?;
             baseline = Baseline { head: own.head(), has_other_changes: false, ..baseline };
             let is_merge = matches!(peer_role, PeerRole::FormerHome | PeerRole::Ancestor);
-            let mut retention = if is_merge { Retention::of_merge(own, &offer.state) } else { retention };
+            let mut retention = if is_merge { retention.of_merge(own) } else { retention };
             retention.last_deletion = own.catalogue().expiry_floor(retention.last_deletion);
             let planner = Planner {
                 own,
@@ -489,13 +491,9 @@ impl Replica<'_> {
 }
 
 impl Retention {
-    /// A merge has neither the terms of the repository nor a clock, so it goes by the times in the two copies.
-    fn of_merge(own: &State, other: &State) -> Self {
-        Self {
-            last_deletion: own.horizon().max(own.catalogue().last_deletion().unwrap_or_default()),
-            now: own.catalogue().latest.max(other.catalogue().latest),
-            ..Self::default()
-        }
+    /// A merge does not have the terms of the repository, so it goes by the deletions in the own copy.
+    fn of_merge(self, own: &State) -> Self {
+        Self { last_deletion: own.horizon().max(own.catalogue().last_deletion().unwrap_or_default()), ..self }
     }
 
     /// A client that holds a lock relies on the objects that it has listed.
@@ -503,18 +501,20 @@ impl Retention {
         self.live_locks(state).next().is_some()
     }
 
+    fn lacks_live_lock(self, own: &State, peer: &State) -> bool {
+        self.live_locks(peer).any(|lock| own.catalogue().get(lock.file).is_none())
+    }
+
     fn live_locks(self, state: &State) -> impl Iterator<Item = Object<'_>> {
         state.catalogue().of_kind(ObjectKind::Locks).filter(move |lock| self.now.since_ms(lock.arrived()) < STALE_AFTER_MS)
     }
 }
 
-/// Whether `own` has or has had all objects of a peer whose `head` it includes. In a merge, it must also have the live locks.
-fn has_all_of(own: &State, peer: &State, head: Head, is_merge: bool) -> bool {
-    let retention = Retention::of_merge(own, peer);
-    let lacks_lock = is_merge && retention.live_locks(peer).any(|lock| own.catalogue().get(lock.file).is_none());
+/// Whether `own` has or has had all objects of a peer whose `head` it includes.
+fn has_all_of(own: &State, peer: &State, head: Head) -> bool {
     let is_ancestor = head != Head::UNKNOWN;
     let has_uploads = is_ancestor || plan::knows_all_objects(own, peer);
-    !lacks_lock && has_uploads && plan::knows_other_objects(own, peer, is_ancestor)
+    has_uploads && plan::knows_other_objects(own, peer, is_ancestor)
 }
 
 /// Removes objects that the device has deleted at the peer. It fails while one of them can repair an object that stays.

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use bursar_archives::{OnDamage, Pair, copy_with, merge, read_back, repair};
+use bursar_archives::{OnDamage, Pair, copy_with, merge_at, read_back, repair};
 use bursar_domain::{
     ArchiveGuid, Cursor, Epoch, MoveId, Revision, ServerId, StorePointId, Timestamp,
     archive::{CopyId, DAY_MS, Damage, Location},
@@ -414,7 +414,7 @@ impl Fleet {
         let machine = self.machine_at(former);
         let terms = MergeTerms { fence: self.cursor, reserve_percent: 0 };
         let pair = self.pair_with(former);
-        Ok(merge(pair, terms, machine.reach(pair.home), &machine.process.store).await?)
+        Ok(merge_at(pair, terms, machine.reach(pair.home), &machine.process.store, machine.clock.now()).await?)
     }
 
     /// Repairs the home from a leftover, and deletes that unless the home stays damaged.

@@ -1,7 +1,7 @@
 //! Deletes the copy that a move has left behind. The ledger's task is not enough for that: the home must prove that it is intact.
 
 use bursar_domain::{
-    MoveId,
+    MoveId, Timestamp,
     archive::{CleanupTask, Report},
     archive_move::Progress,
 };
@@ -14,7 +14,7 @@ use super::{
     jobs::{Backoff, JobError},
     stores::LocalStore,
 };
-use crate::{Host, Pair, merge, read_back};
+use crate::{Host, Pair, merge_at, read_back};
 
 /// After a failed attempt, the next one waits at least this many times as long as the home has read.
 const PAUSE_FACTOR: u32 = 3;
@@ -35,7 +35,8 @@ pub(super) async fn run(
     let archive = fate().await?;
     let reach = |home| scheduler.stores.reach(home, backoff.failures);
     if let ArchiveFate::Unmerged { home, terms } = archive {
-        let merged = merge(Pair { id, leftover, home }, terms, reach(home)?, &local.store).await;
+        let now = Timestamp(scheduler.clock.now_unix_ms());
+        let merged = merge_at(Pair { id, leftover, home }, terms, reach(home)?, &local.store, now).await;
         merged.map_err(|error| format!("cannot merge the leftover into the home on {}: {error}", home.store_point))?;
         scheduler.reports.queue(Report::Move { id, generation, progress: Progress::Merged });
     }

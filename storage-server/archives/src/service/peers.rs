@@ -1,7 +1,7 @@
 //! The requests of other servers: of the target of a move, and between a leftover and its home.
 
 use bursar_domain::{
-    MoveId, ServerId,
+    MoveId, ServerId, Timestamp,
     archive::{CopyId, Generation},
     archive_move::Route,
 };
@@ -128,7 +128,7 @@ impl ArchiveService {
     async fn take_over(&self, pair: Pair, terms: MergeTerms, home: &ArchiveStore) -> Result<(), ArchiveRefusal> {
         let attempt = async |number| {
             let leftover = self.host.reach(pair.leftover, number).map_err(|detail| Code::ServerBusy.because(detail))?;
-            take_over(pair, terms, leftover, home).await
+            take_over(pair, terms, leftover, home, Timestamp(self.clock.now_unix_ms())).await
         };
         let merged = match attempt(0).await {
             Err(error) if error.code().is_none() => attempt(1).await,

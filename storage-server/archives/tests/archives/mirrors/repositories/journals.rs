@@ -1,9 +1,9 @@
 //! Repositories with a journal, in the situations that the model test of the simulator does not create.
 
-use bursar_archives::{Entry, export};
+use bursar_archives::{Entry, Pair, Source, export, merge_at};
 use bursar_domain::{archive::Damage, archive_move::Progress, repository::Correction};
 use bursar_net::{DiskVolumes, Volumes};
-use bursar_protocol::Access as TicketAccess;
+use bursar_protocol::{Access as TicketAccess, MergeTerms};
 use tempfile::TempDir;
 
 use super::*;
@@ -410,6 +410,32 @@ async fn missed_rollback_from_a_wrong_clock_hides_no_later_backup() {
     mirror(&sites).await;
 
     assert_eq!(listed(&sites.source).await, [first, snapshot]);
+}
+
+/// Only the leftover has made a rollback. A live lock prevents it in the home, whatever the time of that rollback is.
+#[tokio::test(start_paused = true)]
+async fn merge_judges_the_age_of_a_lock_by_the_clock_of_the_home() {
+    for (clock_ahead_ms, lock_age_ms, is_live) in [(3_600_000, 0, true), (1, 3_600_000, false)] {
+        let mut sites = with_journals().await;
+        put(&sites.source, Snapshots, "first", 10).await;
+        let target = sites.source.clock.now();
+        let index = put(&sites.source, Index, "needed", 10).await;
+        mirror(&sites).await;
+        let earlier = sites.source.disk.snapshot();
+        let at = sites.source.clock.now().plus_ms(clock_ahead_ms);
+        sites.source.disk.store.roll_back(&terms(HOME, Access::Backup), target, at).await.unwrap();
+        mirror(&sites).await;
+        sites.source.disk.roll_back(&earlier);
+        lose_duplicate_inventories(&mut sites.source);
+        put(&sites.source, Locks, "backup", 10).await;
+
+        let pair = Pair { id: MOVE, leftover: MIRROR, home: HOME };
+        let terms = MergeTerms { fence: generation(20), reserve_percent: 0 };
+        let home = Source::Local(sites.source.disk.store.clone());
+        merge_at(pair, terms, home, &sites.mirror.disk.store, sites.source.clock.now().plus_ms(lock_age_ms)).await.unwrap();
+
+        assert_eq!(listed(&sites.source).await.contains(&index), is_live);
+    }
 }
 
 /// The rollback changes no object, and the clock of the next home is behind.
