@@ -151,6 +151,13 @@ pub struct Heartbeat {
     pub probe_reports: Vec<ProbeReport>,
 }
 
+impl Heartbeat {
+    /// The version without the mark [`ON_TRIAL`].
+    pub fn plain_version(&self) -> &str {
+        self.version.strip_suffix(ON_TRIAL).unwrap_or(&self.version)
+    }
+}
+
 /// The disk usage of a store point, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -42,7 +42,7 @@ use bursar_net::{
     Acceptor, ActiveCredentials, Admission, CertificateFiles, Cloned, ConnectionHandler, ConnectionLimits, ConnectionMeter,
     Dialer, FRAME_BYTES_MAX, HostCertificate, HostFacts, Instance, LaneHandler, PeerPort, Shutdown, serve, shutdown_channel,
 };
-use bursar_protocol::{ON_TRIAL, StatusUpdate};
+use bursar_protocol::StatusUpdate;
 use bursar_restic::SharedPort;
 use futures_util::FutureExt;
 use tokio::{
@@ -66,7 +66,7 @@ use self::{
     clone_check::CloneCheck,
     control_port::{Lanes, RequestHandler},
     follow::Follower,
-    heartbeats::HeartbeatSender,
+    heartbeats::{HeartbeatSender, RunningVersion},
     probe_results::ProbeResults,
     renewal::{CertificateChecks, Renewal},
     reporter::Reporter,
@@ -194,8 +194,9 @@ impl Member {
         let reporting = self.search(FRAME_BYTES_MAX, fleet_projection.subscribe(), successes.clone());
         let following = self.search(FOLLOW_FRAME_BYTES_MAX, fleet_projection.subscribe(), successes.clone());
         let (programs, connections) = (Arc::clone(&environment.programs), [reporting.works(), following.works()]);
-        let mark = if programs.is_on_trial().await { ON_TRIAL } else { "" };
-        let (version, reported_version) = watch::channel(format!("{}{mark}", environment.program.version));
+        let is_on_trial = programs.is_on_trial().await;
+        let (version, reported_version) =
+            watch::channel(RunningVersion { version: environment.program.version.to_string(), is_on_trial });
         tasks.spawn("program confirmation", confirm_program(programs, server.upgrades.probation, connections, version));
         let answers = watch::Sender::new(HeartbeatAnswer::default());
         let search = self.search(FRAME_BYTES_MAX, fleet_projection.subscribe(), successes.clone());
@@ -216,6 +217,7 @@ impl Member {
         };
         let recovery = renewal.clone().recover(reporting.certificate_refusals());
         tasks.spawn("certificate recovery", recovery);
+        let heartbeat_answers = answers.subscribe();
         let authority_connection = AuthorityConnection {
             certificate_checks: CertificateChecks::new(
                 renewal,
@@ -246,6 +248,7 @@ impl Member {
         let follower = Follower {
             me: membership.server,
             search: following,
+            heartbeat_answers,
             file,
             first_position_file,
             blocking: Arc::clone(&environment.blocking),
@@ -385,12 +388,12 @@ async fn confirm_program(
     programs: Arc<dyn Programs>,
     probation: Duration,
     connections: [watch::Receiver<bool>; 2],
-    reported_version: watch::Sender<String>,
+    reported_version: watch::Sender<RunningVersion>,
 ) -> MemberError {
     // If the other tasks have ended, so has the server.
     if wait_until_proven(connections, probation).await.is_ok() {
         bursar_installer::confirm(&*programs).await;
-        reported_version.send_modify(|version| *version = version.replace(ON_TRIAL, ""));
+        reported_version.send_modify(|running| running.is_on_trial = false);
     }
     pending().await
 }

@@ -3,7 +3,7 @@
 use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
 use bursar_domain::{Level, ServerGuid, ServerId, Timestamp};
-use bursar_protocol::{AssignedStep, Heartbeat, ON_TRIAL, ServerResponse, StatusUpdate};
+use bursar_protocol::{AssignedStep, Heartbeat, ServerResponse, StatusUpdate};
 use bursar_raft::Consistency;
 use bytes::Bytes;
 use tokio::time::{Instant, sleep_until};
@@ -34,7 +34,8 @@ impl Shared {
         let waited_ms = due.map(|due| (due - now).as_millis() as u64);
         // The leader compares this time with its own clock.
         heartbeat.now = Timestamp(heartbeat.now.0.saturating_add(waited_ms.unwrap_or(0)));
-        let (version, deadline) = (heartbeat.version.replace(ON_TRIAL, ""), due.unwrap_or(now) + HEARTBEAT_TIMEOUT);
+        let version = heartbeat.plain_version().to_owned();
+        let deadline = due.unwrap_or(now) + HEARTBEAT_TIMEOUT;
         let message = leader_rpc::encode(&LeaderRequest::Heartbeat { server, guid, heartbeat });
         let relay = self.relay_heartbeat(message, due, deadline);
         let confirm = async { Ok(self.confirm_order(server, &version, deadline).await) };

@@ -4,7 +4,7 @@ use std::ops::Not;
 
 use bursar_domain::{ServerGuid, ServerId, Timestamp};
 use bursar_protocol::{
-    Capacity, Heartbeat, ON_TRIAL,
+    Capacity, Heartbeat,
     servers::{ServerObserved, StorePointObserved},
 };
 use serde::{Deserialize, Serialize};
@@ -45,13 +45,14 @@ impl Observation {
     pub(crate) fn into_observed(self, now_ms: u64) -> ServerObserved {
         let Self { server: _, last_heartbeat: LastHeartbeat { at, heartbeat, .. }, ports_tried, ports_closed, secondary_only } =
             self;
+        let version = heartbeat.plain_version().to_owned();
         let store_points = heartbeat.store_points.into_iter().map(|(id, capacity)| {
             let Capacity { total, free, used, device } = capacity;
             (id.0, StorePointObserved { free_bytes: free, total_bytes: total, used_bytes: used, device })
         });
         ServerObserved {
             heard_ms_ago: now_ms.saturating_sub(at.0),
-            version: heartbeat.version.replace(ON_TRIAL, ""),
+            version,
             position: heartbeat.position.map(|position| position.to_string()),
             store_points: store_points.collect(),
             ports_tried,

@@ -77,7 +77,7 @@ impl Alarms {
     }
 }
 
-/// A node can be replaced or stop just after another one has joined, and before a server has learned of that.
+/// A node can be replaced or stop just after another one has joined, and before a server has learned of that. The alarm is then true.
 fn has_lost_all_known_nodes(fleet: &Fleet, server: ServerId, within_ms: u64, fault_context: &dyn FaultContext) -> bool {
     let Ok(Some(saved)) = fleet.stored_projection(server) else { return false };
     let Ok(known) = decode::<Projection>(&saved.projection) else { return false };

@@ -3,10 +3,10 @@
 //! Items that arrive together are applied together and saved once. Changes are published only after they are durable, so after
 //! any failure the server continues from the state on its disk.
 
-use std::{sync::Arc, time::Duration};
+use std::{future::pending, pin::pin, sync::Arc, time::Duration};
 
 use bursar_domain::{
-    Cursor, Hash, Projection, Record, Revision, ServerId,
+    AuthorityNodeId, Cursor, Hash, Projection, Record, Revision, ServerId,
     encoding::{DecodeError, decode},
     projection::SCHEMA,
     server::ProjectionState,
@@ -20,6 +20,7 @@ use tracing::{debug, error, info, warn};
 use super::{
     FirstPositionFile, FleetProjection, MemberError, Outbox,
     search::{Excluded, Search},
+    upgrades::HeartbeatAnswer,
 };
 use crate::projection_file::ProjectionFile;
 
@@ -32,6 +33,7 @@ const BATCH_ITEMS_MAX: usize = 64;
 pub(super) struct Follower {
     pub me: ServerId,
     pub search: Search,
+    pub heartbeat_answers: watch::Receiver<HeartbeatAnswer>,
     pub file: Arc<ProjectionFile>,
     pub first_position_file: FirstPositionFile,
     pub blocking: Arc<dyn Blocking>,
@@ -80,8 +82,19 @@ impl Follower {
         let Link { mut reader, mut writer, .. } = link;
         let since = self.fleet_projection.borrow().position().filter(|_| self.trusts_projection);
         writer.send(&Follow { since, schema: SCHEMA }).await.map_err(try_next_node)?;
+        let mut failover = pin!(wait_for_failover(self.heartbeat_answers.clone(), self.search.last_node()));
+        // The first item can be a full copy, which delays the heartbeats on a slow link.
+        let mut has_received = false;
         loop {
-            let first = timeout(ITEM_TIMEOUT, reader.receive::<FeedItem>()).await;
+            let first = tokio::select! {
+                biased;
+                first = timeout(ITEM_TIMEOUT, reader.receive::<FeedItem>()) => first,
+                () = &mut failover, if has_received => {
+                    self.search.start_with(self.heartbeat_answers.borrow().node);
+                    return Err(FeedEnd::TryNextNode("the heartbeats have left this node".to_owned()));
+                }
+            };
+            has_received = true;
             let mut next = Some(
                 first
                     .map_err(|_elapsed| FeedEnd::TryNextNode("no message before the timeout".to_owned()))?
@@ -154,6 +167,15 @@ impl Follower {
             self.last_reported = Some(state);
         }
         if matches { Ok(()) } else { Err(FeedEnd::Mismatch(format!("digest mismatch at revision {at}"))) }
+    }
+}
+
+/// Waits until the heartbeats have moved from this node to another one. A heartbeat times out before [`ITEM_TIMEOUT`], which
+/// remains for a node that the heartbeats do not use.
+async fn wait_for_failover(mut answers: watch::Receiver<HeartbeatAnswer>, node: Option<AuthorityNodeId>) {
+    let has_used_node = node.is_some() && answers.wait_for(|answer| answer.node == node).await.is_ok();
+    if !has_used_node || answers.wait_for(|answer| answer.node != node).await.is_err() {
+        pending().await
     }
 }
 

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use bursar_domain::Timestamp;
 use bursar_net::{Caller, WallClock};
-use bursar_protocol::{Heartbeat, ProbeReport, ServerRequest, ServerResponse};
+use bursar_protocol::{Heartbeat, ON_TRIAL, ProbeReport, ServerRequest, ServerResponse};
 use tokio::{
     sync::watch,
     time::{Instant, sleep_until},
@@ -17,10 +17,15 @@ const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);
 /// Minimum interval, whatever the authority sends.
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
 
+pub(super) struct RunningVersion {
+    pub version: String,
+    /// Whether the server may still return to its former version.
+    pub is_on_trial: bool,
+}
+
 /// Sends the heartbeats of a server.
 pub(super) struct HeartbeatSender {
-    /// See [`Heartbeat::version`].
-    version: watch::Receiver<String>,
+    version: watch::Receiver<RunningVersion>,
     clock: Arc<dyn WallClock>,
     fleet_projection: watch::Receiver<FleetProjection>,
     disk_usage: Arc<DiskUsage>,
@@ -33,7 +38,7 @@ pub(super) struct HeartbeatSender {
 
 impl HeartbeatSender {
     pub(super) fn new(
-        version: watch::Receiver<String>,
+        version: watch::Receiver<RunningVersion>,
         clock: Arc<dyn WallClock>,
         fleet_projection: watch::Receiver<FleetProjection>,
         disk_usage: Arc<DiskUsage>,
@@ -86,8 +91,10 @@ impl HeartbeatSender {
     }
 
     fn heartbeat(&self, probe_reports: Vec<ProbeReport>) -> Heartbeat {
+        let running = self.version.borrow();
+        let mark = if running.is_on_trial { ON_TRIAL } else { "" };
         Heartbeat {
-            version: self.version.borrow().clone(),
+            version: format!("{}{mark}", running.version),
             now: Timestamp(self.clock.now_unix_ms()),
             position: self.fleet_projection.borrow().position(),
             store_points: self.disk_usage.capacities(self.level.get()),

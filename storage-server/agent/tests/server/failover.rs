@@ -223,3 +223,23 @@ async fn success_of_one_connection_wakes_the_other() {
         drop((feed, control, node));
     }
 }
+
+/// Otherwise the server would miss the events of up to 20 seconds, and among them a new node.
+#[tokio::test(start_paused = true)]
+async fn feed_leaves_a_node_whose_heartbeats_have_failed() {
+    let (cluster, machine) = adopted(&[1, 2]).await;
+    let mut silent = cluster.node(1).await;
+    let _running = machine.run().await;
+    let (mut feed, _) = silent.follower().await;
+    feed.send(full_copy(10, &fleet(&[1, 2]))).await;
+    let mut control = silent.control_connection().await;
+    control.heartbeat_at(at(10)).await;
+    feed.send(head(10, &fleet(&[1, 2]))).await;
+    let silent_since = Instant::now();
+
+    let mut other = cluster.node(2).await;
+    other.control_connection().await.heartbeat_until(|_| true).await;
+    other.follower().await;
+
+    assert!(silent_since.elapsed() < Duration::from_secs(15), "reconnected after {:?}", silent_since.elapsed());
+}
