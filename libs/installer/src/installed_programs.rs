@@ -153,6 +153,7 @@ impl Programs for InstalledPrograms {
     }
 
     async fn is_on_trial(&self) -> bool {
+        // If the selection cannot be read, the upgrade must wait.
         self.run(|machine| Ok(machine.selection()?.is_on_trial(&machine.running))).await.unwrap_or(true)
     }
 

@@ -88,7 +88,7 @@ pub trait Programs: Send + Sync + 'static {
     /// Makes the running version permanent if it is on trial, and deletes versions that are not needed any more.
     async fn confirm(&self) -> Result<(), InstallError>;
 
-    /// Whether the machine may still return from the running version to its former one. In doubt, it may.
+    /// Whether the machine may still return from the running version to its former one. The default is for machines without trials.
     async fn is_on_trial(&self) -> bool {
         false
     }

@@ -41,6 +41,8 @@ pub const FORMER_LEVEL: Level = Level(Level::SUPPORTED.0 - 1);
 const PHASE_TIMEOUT: Duration = Duration::from_secs(300);
 /// A short probation period of a new version, in seconds.
 pub const SHORT_PROBATION: u64 = 1;
+/// A probation period in seconds that does not end during a test.
+pub const LONG_PROBATION: u64 = 240;
 /// The interval at which the ports of the authority nodes are checked.
 const PORT_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -65,8 +67,7 @@ impl Fleet {
         let leader = self.leader().await;
         self.kill(leader);
         // After a switch, the node is a child of the killed process, and ends a moment later.
-        let holder = fs::read_to_string(self.node(leader).dir.join(LOCK_FILE)).expect("the lock file");
-        until("the node ends", async || (!holder.trim().parse().is_ok_and(is_alive)).then_some(())).await;
+        until("the node ends", async || running_pid(&self.node(leader).dir).is_none().then_some(())).await;
         self.restart(leader);
     }
 
@@ -233,6 +234,12 @@ pub fn set_probation(data_directory: &Path, seconds: u64) {
     // The demo adds this table at the end.
     let others = settings.split_once("\n[upgrades]").map_or(settings.as_str(), |(others, _)| others);
     fs::write(&file, format!("{others}\n[upgrades]\nprobation_seconds = {seconds}\n")).expect("the settings");
+}
+
+/// The process that has locked a data directory. During a trial, it is the child of a supervisor.
+pub fn running_pid(data_directory: &Path) -> Option<i32> {
+    let lock = fs::read_to_string(data_directory.join(LOCK_FILE)).ok()?;
+    lock.trim().parse().ok().filter(|pid| is_alive(*pid))
 }
 
 /// Checks all the time how many authority nodes accept no connections.

@@ -21,15 +21,13 @@ use crate::support::{
     ownership::{SERVICE, give_to_service, not_of_service},
     program::{bursar, doctor},
     site, stderr_of, until,
-    upgrades::{SHORT_PROBATION, set_probation},
+    upgrades::{LONG_PROBATION, SHORT_PROBATION, running_pid, set_probation},
 };
 
 /// The version under test, which an administrator has installed.
 const INSTALLED: &str = env!("CARGO_PKG_VERSION");
 const NEXT: &str = "9.0.0";
 const NODE: u64 = 1;
-/// A probation period in seconds that does not end during a test.
-const LONG_PROBATION: u64 = 240;
 
 fn version(text: &str) -> Version {
     text.parse().expect("a version")
@@ -109,8 +107,7 @@ impl Programs {
 
     /// The pid of the process that runs the node, which may be a child of the one that was started.
     fn running_pid(&self) -> Option<i32> {
-        let lock = fs::read_to_string(self.directory.root().join("lock")).ok()?;
-        lock.trim().parse().ok().filter(|pid| is_alive(*pid))
+        running_pid(self.directory.root())
     }
 
     /// Whether a process runs this version from the data directory.

@@ -1,17 +1,20 @@
 //! Upgrades that end with the former version: an administrator aborts them, or the new version does not work.
 
+use std::time::{Duration, Instant};
+
 use bursar_testing::scaled;
 use bursar_wire::{
     events::EventLine,
     upgrades::{MachineStep, StartOptions, Upgrade, UpgradePhase},
 };
+use rustix::process::{Pid, Signal, kill_process};
 
 use crate::support::{
     Fleet,
     storage::{StorageServer, open_alerts},
     traffic::journal_of,
     until,
-    upgrades::{INSTALLED, NEXT, assert_order},
+    upgrades::{INSTALLED, LONG_PROBATION, NEXT, SHORT_PROBATION, assert_order, running_pid, set_probation},
 };
 
 const NODE: u64 = 1;
@@ -77,6 +80,38 @@ async fn abort_waits_for_a_server_that_is_down() {
         rollback.iter().position(is_of_machine).expect("both machines return")
     };
     assert!(first_step("server") < first_step("authority_node"), "{rollback:#?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: runs in make test-full"]
+async fn server_that_crashes_during_its_trial_pauses_the_upgrade() {
+    let fleet = Fleet::for_storage().await;
+    let server = StorageServer::join(&fleet, "store").await;
+    for directory in [&fleet.node(NODE).dir, &server.dir] {
+        fleet.speed_up_upgrades(directory);
+    }
+    set_probation(&server.dir, LONG_PROBATION);
+    fleet.add_copy();
+    let upgrade = fleet.start_upgrade(NEXT, &StartOptions::default(), &[]).await;
+    let runs_release =
+        |upgrade: &Upgrade| upgrade.machines.iter().all(|machine| machine.version.as_deref() == Some(NEXT)).then_some(());
+    fleet.until_upgrade(upgrade, "the server runs the release", runs_release).await;
+
+    // By the leader's own probation period, the server would have switched long before this.
+    let deadline = Instant::now() + 10 * Duration::from_secs(SHORT_PROBATION);
+    let keeps_waiting = |upgrade: &Upgrade| {
+        assert!(upgrade.machines.iter().any(|machine| machine.step == MachineStep::Switching), "{upgrade:#?}");
+        (Instant::now() > deadline).then_some(())
+    };
+    fleet.until_upgrade(upgrade, "the probation period of the leader is over", keeps_waiting).await;
+    let on_trial = running_pid(&server.dir).and_then(Pid::from_raw).expect("a running process");
+    kill_process(on_trial, Signal::KILL).expect("the process is there");
+
+    let pause = fleet.until_upgrade(upgrade, "the upgrade is paused", |upgrade| upgrade.summary.paused.clone()).await;
+    assert_eq!(pause.cause, "machine_failed");
+    assert_eq!(pause.machine.expect("a machine").kind, "server");
+    until("the server runs its former version", async || (server.observed(&fleet).await.version == INSTALLED).then_some(()))
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -320,6 +320,7 @@ async fn server_that_has_missed_an_upgrade_gets_no_events() {
     while !matches!(feed.next().await, FeedItem::Ended { .. }) {}
     let refused = joined.dial(1, Lane::Follow).await.err().unwrap().to_string();
     assert!(refused.contains("excluded from upgrade 1, and gets no events until it runs version 0.1.0"), "{refused}");
+    assert!(joined.dial(1, Lane::Control).await.is_ok());
     first.node.wait_for_state(|state| upgrade::current(state).is_none().then_some(())).await;
     for version in [RELEASED.to_owned(), format!("{RELEASED}{ON_TRIAL}")] {
         let heartbeat = Box::new(Heartbeat { version, ..heartbeat(&cluster.clock) });
