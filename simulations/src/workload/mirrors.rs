@@ -1,6 +1,6 @@
 //! The operator who has the archives mirrored.
 
-use bursar_domain::{ArchiveId, DestinationId, State, mirror, server, store_point};
+use bursar_domain::{ArchiveId, DestinationId, State, mirror};
 use serde_json::json;
 
 use super::moves::DESTINATION;
@@ -32,23 +32,6 @@ impl Worker {
             self.start_mirroring(0).await?;
         }
         self.open_storage(state).await
-    }
-
-    /// Lets all store points accept data.
-    pub(crate) async fn open_storage(&mut self, state: &State) -> Result<(), OperationOutcome> {
-        for row in state.servers().iter().filter(|row| row.intent == server::Intent::Draining) {
-            self.act(&format!("servers/{}/activate", row.id.0)).await?;
-        }
-        for row in state.store_points().iter().filter(|row| row.is_present()) {
-            let path = format!("store-points/{}", row.id.0);
-            if row.intent == store_point::Intent::Draining {
-                self.act(&format!("{path}/activate")).await?;
-            }
-            if !row.flags.accepting_data || row.quota != store_point::Quota::Unlimited {
-                self.patch(&path, json!({ "accepting_data": true, "quota_bytes": null })).await?;
-            }
-        }
-        Ok(())
     }
 }
 

@@ -1,9 +1,11 @@
 //! The operator of storage servers, their store points and their alerts.
 
+use bursar_domain::{State, server, store_point};
 use bursar_wire::alerts::{AcknowledgeAlerts, Alert};
 use bursar_wire::page::Page;
 use bursar_wire::servers::{EditServer, MaintainServer};
 use bursar_wire::store_points::{EditStorePoint, StorePoint};
+use serde_json::json;
 
 use super::{IN_USE, OperationOutcome, Worker};
 
@@ -26,6 +28,23 @@ impl Worker {
     pub(super) async fn accept_data(&mut self, store_point: u32, accepts: bool) -> OperationOutcome {
         let body = EditStorePoint { accepting_data: Some(accepts), ..EditStorePoint::default() };
         self.send_write(async |client, change| client.patch(&format!("store-points/{store_point}"), &body, change).await).await
+    }
+
+    /// Lets all store points accept data.
+    pub(crate) async fn open_storage(&mut self, state: &State) -> Result<(), OperationOutcome> {
+        for row in state.servers().iter().filter(|row| row.intent == server::Intent::Draining) {
+            self.act(&format!("servers/{}/activate", row.id.0)).await?;
+        }
+        for row in state.store_points().iter().filter(|row| row.is_present()) {
+            let path = format!("store-points/{}", row.id.0);
+            if row.intent == store_point::Intent::Draining {
+                self.act(&format!("{path}/activate")).await?;
+            }
+            if !row.flags.accepting_data || row.quota != store_point::Quota::Unlimited {
+                self.patch(&path, json!({ "accepting_data": true, "quota_bytes": null })).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Acknowledges all open alerts for 0, or a single one, which may have been acknowledged with another note before.

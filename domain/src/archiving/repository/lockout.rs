@@ -129,7 +129,8 @@ pub fn of_archive<'s>(state: &'s State, archive: &'s Archive) -> Vec<Lockout<'s>
 }
 
 /// A rollback and a failback change the last backup too, but to one that an earlier credential has made. A home that has restarted
-/// does not know the credential. The first report of an adopted copy has an old backup.
+/// does not know the credential. The first report of an adopted copy has an old backup. The home's clock sets the time of a backup,
+/// so that time does not show whether the backup has followed the lockout.
 pub(super) fn is_backup_of_valid_credential(repository: &Repository, usage: &Usage) -> bool {
     let has_used_its_files = !repository.awaits_credential && !repository.awaits_former_files;
     repository.writers().any(|writer| match usage.backup_credential {

@@ -477,24 +477,30 @@ fn abandoned_disk_locks_out_until_the_device_starts_again() {
     assert_eq!(locked_out(&fleet), "");
 }
 
-#[test]
-fn returning_disk_locks_out_the_files_of_a_new_archive() {
-    let mut fleet = two_laptops();
+/// The first laptop loses its disk and gets a new archive. That is not stored yet when the disk returns, so the lost archive takes
+/// its place. Returns the ID that the lost archive has then.
+fn lose_and_return_disk(fleet: &mut Fleet) -> ArchiveId {
     let lost = fleet.archive(FIRST).clone();
     fleet.set_condition(StorePointId(1), MISSING);
     fleet.run(ADMINISTRATOR, store_point::Command::Abandon { store_point: StorePointId(1) });
     fleet.settle();
     fleet.run(ADMINISTRATOR, fleet.issuance(Holder::Device(lost.device), StorePointId(2), Access::Backup));
-    assert_eq!(locked_out(&fleet), "");
-
-    // The new archive is not stored yet, so the lost one takes its place.
+    assert_eq!(locked_out(fleet), "");
     fleet.survey(StorePointId(2), [(lost.home.copy, Fleet::contents("1"))]);
+    let returned = fleet.state().archives().find(&(lost.device, lost.destination)).expect("the archive");
+    assert_eq!(returned.guid, lost.guid);
+    returned.id
+}
 
-    assert_eq!(fleet.state().archives().find(&(lost.device, lost.destination)).map(|row| row.guid), Some(lost.guid));
+#[test]
+fn returning_disk_locks_out_the_files_of_a_new_archive() {
+    let mut fleet = two_laptops();
+
+    let returned = lose_and_return_disk(&mut fleet);
+
     assert_eq!(locked_out(&fleet), "laptop-1");
 
     // Neither the backup on that disk nor a read shows that the device can back up.
-    let returned = fleet.state().archives().find(&(lost.device, lost.destination)).expect("the archive").id;
     fleet.report_usage(returned, Usage { snapshots: 1, last_snapshot: Some(fleet.now), ..fleet.repository(returned).usage });
     fleet.use_credential(returned, 1, Presented::Unknown);
     assert_eq!(locked_out(&fleet), "laptop-1");
@@ -503,13 +509,7 @@ fn returning_disk_locks_out_the_files_of_a_new_archive() {
 #[test]
 fn backup_ends_a_lockout_without_a_report_of_its_use() {
     let mut fleet = two_laptops();
-    let lost = fleet.archive(FIRST).clone();
-    fleet.set_condition(StorePointId(1), MISSING);
-    fleet.run(ADMINISTRATOR, store_point::Command::Abandon { store_point: StorePointId(1) });
-    fleet.settle();
-    fleet.run(ADMINISTRATOR, fleet.issuance(Holder::Device(lost.device), StorePointId(2), Access::Backup));
-    fleet.survey(StorePointId(2), [(lost.home.copy, Fleet::contents("1"))]);
-    let returned = fleet.state().archives().find(&(lost.device, lost.destination)).expect("the archive").id;
+    let returned = lose_and_return_disk(&mut fleet);
 
     // The first backup is the one on that disk.
     for (snapshots, expected) in [(1, "laptop-1"), (2, "")] {
