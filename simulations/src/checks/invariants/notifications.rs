@@ -30,6 +30,8 @@ pub struct Notifications {
     keys: BTreeMap<NotificationId, String>,
     /// The keys from before a restore or a recovery, whose records may be lost.
     former_keys: BTreeSet<String>,
+    /// Set from a restore or a recovery until the next check.
+    is_rewound: bool,
     /// The time and the topic of the last message about each alert.
     last_messages: BTreeMap<(ChannelId, AlertId), (Timestamp, Topic)>,
     /// The channels that have ever asked for the weekly report.
@@ -41,12 +43,16 @@ impl Notifications {
     /// Starts again with the first record.
     pub(super) fn rewound(self) -> Self {
         let former_keys = self.former_keys.into_iter().chain(self.keys.into_values()).collect();
-        Self { former_keys, reporting: self.reporting, ..Self::default() }
+        Self { former_keys, is_rewound: true, reporting: self.reporting, ..Self::default() }
     }
 
     pub(super) fn check_new(&mut self, journals: &Journals, attempts: &Attempts) -> Result<(), InvariantViolation> {
         if let Some(conflict) = &attempts.conflict {
             return Err(broken(NAME, conflict));
+        }
+        // A node can have sent a message and lost power before this judge has read its record, which is now lost.
+        if std::mem::take(&mut self.is_rewound) {
+            self.former_keys.extend(attempts.contents.keys().cloned());
         }
         for sealed in &journals.records()[self.checked..] {
             self.check_record(&sealed.record, attempts).map_err(|detail| broken(NAME, detail))?;
