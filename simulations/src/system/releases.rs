@@ -33,6 +33,11 @@ pub(crate) fn number_of(version: &str) -> Option<u32> {
     version.strip_suffix(".0.0")?.parse::<u32>().ok()?.checked_sub(1)
 }
 
+/// The contents of the file of a release.
+pub(crate) fn program(version: &Version) -> Vec<u8> {
+    format!("the program of version {version}").into_bytes()
+}
+
 /// The feature level that a version supports. The first upgrade raises the level of the cluster.
 pub fn level(running: &Version) -> Level {
     if *running == version(0) { Level(Level::SUPPORTED.0 - 1) } else { Level::SUPPORTED }
@@ -53,7 +58,8 @@ impl Publisher {
     }
 
     fn signed(&self, version: Version, expires: Option<Day>) -> NewRelease {
-        let (file_name, file) = (format!("bursar-{version}"), format!("the program of version {version}").into_bytes());
+        let file_name = format!("bursar-{version}");
+        let file = program(&version);
         let platform = bursar_host::program::facts().platform;
         let release = RehearsalRelease::of_program(&file[..], &file_name, &platform, &version, level(&version)).expect(VALID);
         let mut manifest = Manifest::parse(release.manifest.as_bytes()).expect(VALID);

@@ -1,15 +1,17 @@
 //! Upgrades after the last fault of a plan: operators finish them. `upgrades-complete`: this succeeds, and until then each
 //! upgrade names what it waits for.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bursar_domain::State;
 use bursar_domain::upgrade::{self, Pause, Phase};
+use bytes::Bytes;
 use tokio::time::{Instant, sleep};
 
 use super::{CONVERGENCE, POLL_INTERVAL, Production};
 use crate::checks::invariants::{InvariantViolation, UnfinishedUpgrade};
-use crate::plan::{Action, FaultKind, UPGRADE_OPERATOR};
+use crate::plan::{Action, UPGRADE_OPERATOR};
 use crate::simulation::Simulation;
 use crate::system::fleet::ProcessLocation;
 use crate::system::releases;
@@ -84,15 +86,16 @@ impl Production {
         Ok(())
     }
 
-    /// If the survivor of a recovery had a damaged release file, no node has an intact one.
+    /// The only nodes with an intact file can have been removed or lost. A machine reports that only after its download has timed out.
     async fn upload_lost_release(&self, simulation: &Simulation) -> Result<(), InvariantViolation> {
-        let has_emergency = |node: &String| simulation.plan.emergencies.iter().any(|emergency| emergency.process == *node);
-        let mut faults = simulation.plan.faults.iter();
-        let may_be_lost =
-            faults.any(|fault| matches!(&fault.kind, FaultKind::DamagedRelease { process } if has_emergency(process)));
-        let version = upgrade::current(self.invariants().journals.state()).map(|upgrade| upgrade.to.to_string());
-        match version.and_then(|version| releases::number_of(&version)) {
-            Some(release) if may_be_lost => self.operate_upgrade(simulation, Action::AddRelease, release).await,
+        let target = upgrade::current(self.invariants().journals.state()).map(|upgrade| upgrade.target().clone());
+        let Some(target) = target else { return Ok(()) };
+        let program = releases::program(&target);
+        let running = self.fleet().authority_nodes.iter().filter(|node| node.running().is_some());
+        let is_stored =
+            running.flat_map(|node| release_files(&node.location).into_values()).flatten().any(|file| file == program);
+        match releases::number_of(&target.to_string()) {
+            Some(release) if !is_stored => self.operate_upgrade(simulation, Action::AddRelease, release).await,
             _ => Ok(()),
         }
     }
@@ -110,13 +113,12 @@ impl Production {
 
     /// Flips a bit in each release file of a node that two other nodes have, too. One of them can still lose its data.
     pub(super) fn damage_release_files(&self, process: &str) -> Option<()> {
-        let files_of =
-            |node: &ProcessLocation| node.host.disks().durable_entries(&node.root().join(RELEASES)).unwrap_or_default();
         let nodes = self.fleet().authority_nodes.iter().map(|node| &node.location);
         let damaged = nodes.clone().find(|node| node.process == process)?;
         let has_copies =
-            |(name, file): &(String, _)| nodes.clone().filter(|node| files_of(node).get(name) == Some(file)).count() > 2;
-        let paths = files_of(damaged).into_iter().filter(has_copies).map(|(name, _)| damaged.root().join(RELEASES).join(name));
+            |(name, file): &(String, _)| nodes.clone().filter(|node| release_files(node).get(name) == Some(file)).count() > 2;
+        let paths =
+            release_files(damaged).into_iter().filter(has_copies).map(|(name, _)| damaged.root().join(RELEASES).join(name));
         (paths.filter(|path| damaged.host.disks().flip_bit(path, 0).is_ok()).count() > 0).then_some(())
     }
 
@@ -133,4 +135,8 @@ impl Production {
     async fn operate_upgrade(&self, simulation: &Simulation, action: Action, subject: u32) -> Result<(), InvariantViolation> {
         self.checking(simulation, self.carry_out_special(simulation, UPGRADE_OPERATOR, action, subject)).await.map(drop)
     }
+}
+
+fn release_files(node: &ProcessLocation) -> BTreeMap<String, Option<Bytes>> {
+    node.host.disks().durable_entries(&node.root().join(RELEASES)).unwrap_or_default()
 }
