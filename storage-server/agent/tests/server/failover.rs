@@ -238,7 +238,8 @@ async fn feed_leaves_a_node_whose_heartbeats_have_failed() {
     let silent_since = Instant::now();
 
     let mut other = cluster.node(2).await;
-    other.control_connection().await.heartbeat_until(|_| true).await;
+    let mut next_control = other.control_connection().await;
+    next_control.heartbeat_until(|_| true).await;
     other.follower().await;
 
     assert!(silent_since.elapsed() < Duration::from_secs(15), "reconnected after {:?}", silent_since.elapsed());
