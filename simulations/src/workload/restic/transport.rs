@@ -30,8 +30,9 @@ pub(super) struct Patience {
 
 impl Patience {
     pub const OF_RESTIC: Self = Self { attempts: 5, stuck_after: Duration::from_secs(300) };
-    /// For a judge, which must not wait for minutes at each server that hangs.
-    pub const SHORT: Self = Self { attempts: 10, stuck_after: Duration::from_secs(8) };
+    /// For a judge, which must not wait for minutes at each server that hangs. A server dials a former home for 10 seconds, and only
+    /// then looks for the present one.
+    pub const SHORT: Self = Self { attempts: 10, stuck_after: Duration::from_secs(15) };
 }
 
 #[derive(Clone)]
