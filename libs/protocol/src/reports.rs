@@ -139,7 +139,7 @@ impl ArchiveFate {
 pub struct Heartbeat {
     /// The version of Bursar. [`ON_TRIAL`] follows it from a switch until the process has worked for its probation period.
     pub version: String,
-    /// The server's clock time.
+    /// The server's clock time, plus the expected delay on the way to the leader.
     pub now: Timestamp,
     /// The cursor of the server's projection.
     pub position: Option<Cursor>,

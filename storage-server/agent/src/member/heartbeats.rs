@@ -53,13 +53,15 @@ impl HeartbeatSender {
     pub(super) async fn run(&mut self, caller: &Caller, search: &mut Search, outbox: &Outbox) -> String {
         // The first heartbeat has no probe results: after a node failure all of its servers connect to another node at once.
         let mut probe_reports = Vec::new();
+        let mut round_trip = Duration::ZERO;
         loop {
             let begun = Instant::now();
-            let heartbeat = self.heartbeat(probe_reports.clone());
+            let heartbeat = self.heartbeat(probe_reports.clone(), round_trip);
             let reported = outbox.delivered();
             let request = ServerRequest::Heartbeat { heartbeat: Box::new(heartbeat), reported: reported.clone() };
             match caller.call(&request, begun + self.interval).await {
                 Ok(ServerResponse::HeartbeatReceived { again_ms, level, ledger_differs, assignment }) => {
+                    round_trip = begun.elapsed();
                     self.level.set(level);
                     search.mark_useful();
                     self.answers.send_replace(HeartbeatAnswer { sent_at: Some(begun), node: search.last_node(), assignment });
@@ -90,12 +92,13 @@ impl HeartbeatSender {
         }
     }
 
-    fn heartbeat(&self, probe_reports: Vec<ProbeReport>) -> Heartbeat {
+    fn heartbeat(&self, probe_reports: Vec<ProbeReport>, round_trip: Duration) -> Heartbeat {
         let running = self.version.borrow();
         let mark = if running.is_on_trial { ON_TRIAL } else { "" };
         Heartbeat {
             version: format!("{}{mark}", running.version),
-            now: Timestamp(self.clock.now_unix_ms()),
+            // The leader would take the delay on the way for an error of this clock.
+            now: Timestamp(self.clock.now_unix_ms()).plus_ms(round_trip.as_millis() as u64 / 2),
             position: self.fleet_projection.borrow().position(),
             store_points: self.disk_usage.capacities(self.level.get()),
             probe_reports,

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bursar_domain::{Level, store_point::Report};
+use bursar_net::WallClock;
 use bursar_protocol::{ServerRequest, ServerResponse, StatusUpdate};
 use tokio::time::Instant;
 
@@ -32,6 +33,27 @@ async fn heartbeats_use_the_interval_of_the_authority() {
         }
         control.answer(number, heartbeat_answer(again_ms, Level::FIRST, false)).await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn time_in_a_heartbeat_includes_half_of_the_last_round_trip() {
+    let (cluster, machine) = adopted(&[1]).await;
+    let mut node = cluster.node(1).await;
+    let _running = machine.run().await;
+    let mut control = node.control_connection().await;
+    let slow = loop {
+        match control.next_request().await {
+            (number, ServerRequest::Heartbeat { .. }) => break number,
+            (number, _) => control.answer(number, update_recorded()).await,
+        }
+    };
+    tokio::time::advance(Duration::from_secs(3)).await;
+    control.answer(slow, heartbeat_received()).await;
+
+    let next = control.heartbeat_until(|_| true).await;
+
+    let added_ms = next.now.0.saturating_sub(machine.clock.now_unix_ms());
+    assert!((800..1_600).contains(&added_ms), "{added_ms} ms");
 }
 
 #[tokio::test(start_paused = true)]
